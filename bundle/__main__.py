@@ -71,8 +71,8 @@ def _assemble(
     (folder / "bin").mkdir()
     for path, options in (("bin/fusee", []), (INTERPRETER, ["-DPLAIN_PYTHON"])):
         run(
-            *(_tool("cc", target, toolchain), "-Os", "-Wall", "-Wextra", "-ffreestanding"),
-            *("-fno-stack-protector", "-nostdlib", "-static", "-s", *options),
+            *(_tool("cc", target, toolchain), "-std=c23", "-Os", "-Wall", "-Wextra", "-Werror"),
+            *("-ffreestanding", "-fno-stack-protector", "-nostdlib", "-static", "-s", *options),
             *(f'-DSYSTEM_LOADER="{target.system_loader}"', f'-DPYTHON_BINARY="{PYTHON_BINARY}"'),
             *("-o", folder / path, HERE / "launcher.c"),
         )

@@ -43,20 +43,21 @@ static long call(long number, long first, const void *second, long third, long f
 
 #ifdef PLAIN_PYTHON
 static const char FOLDER[] = "/libexec/";
-static const char *const ARGUMENTS[] = {0};
-static const char *const VARIABLES[] = {0};
-static const int KEEPS_PYTHON_VARIABLES = 1;
+static const char *const ARGUMENTS[] = {nullptr};
+static const char *const VARIABLES[] = {nullptr};
+constexpr bool KEEPS_PYTHON_VARIABLES = true;
 #else
 static const char FOLDER[] = "/bin/";
-static const char *const ARGUMENTS[] = {"-P", "-m", "fusee.cli", 0};
+static const char *const ARGUMENTS[] = {"-P", "-m", "fusee.cli", nullptr};
 /* These replace the user's PYTHON* variables. Unlike the option -I, they reach child processes. */
-static const char *const VARIABLES[] = {"PYTHONNOUSERSITE=1", "PYTHONDONTWRITEBYTECODE=1", 0};
-static const int KEEPS_PYTHON_VARIABLES = 0;
+static const char *const VARIABLES[] = {
+    "PYTHONNOUSERSITE=1", "PYTHONDONTWRITEBYTECODE=1", nullptr};
+constexpr bool KEEPS_PYTHON_VARIABLES = false;
 #endif
 
 /* The loader expands $ORIGIN after it has split the list, so the bundle's path may have a colon. */
 static const char *const LOADER_OPTIONS[] = {
-    "--inhibit-cache", "--library-path", "$ORIGIN/../lib/glibc", "--argv0", 0};
+    "--inhibit-cache", "--library-path", "$ORIGIN/../lib/glibc", "--argv0", nullptr};
 
 static void print(const char *text) {
     long length = 0;
@@ -64,12 +65,12 @@ static void print(const char *text) {
     call(WRITE, 2, text, length, 0);
 }
 
-static _Noreturn void fail(const char *text) {
+[[noreturn]] static void fail(const char *text) {
     print(text);
-    for (;;) call(EXIT_GROUP, CANNOT_EXECUTE, 0, 0, 0);
+    for (;;) call(EXIT_GROUP, CANNOT_EXECUTE, nullptr, 0, 0);
 }
 
-static int starts_with(const char *text, const char *prefix) {
+static bool starts_with(const char *text, const char *prefix) {
     while (*prefix && *text == *prefix) text++, prefix++;
     return !*prefix;
 }
@@ -81,7 +82,7 @@ static const char **append(const char **end, const char *const *list) {
 }
 
 /* Returns the bundle's folder. The kernel has already followed any links to this program. */
-static const char *find_bundle(void) {
+static const char *find_bundle() {
     static char path[PATH_BYTES_MAX + 1];
     long end = call(READLINKAT, AT_FDCWD, "/proc/self/exe", (long)path, PATH_BYTES_MAX);
     if (end <= 0) fail("fusee: cannot read /proc/self/exe to find the bundle; mount /proc\n");
@@ -103,17 +104,17 @@ static const char *join(char *path, const char *folder, const char *name) {
  * It is not enough that the loader's path exists: Alpine's gcompat and NixOS have other programs
  * there. Only glibc's loader defines the symbol version GLIBC_PRIVATE.
  */
-static int machine_has_glibc(void) {
+static bool machine_has_glibc() {
     static char start[LOADER_BYTES_MAX + 1];
     long file = call(OPENAT, AT_FDCWD, SYSTEM_LOADER, O_CLOEXEC, 0);
     long size = file < 0 ? 0 : call(READ, file, start, LOADER_BYTES_MAX, 0);
     for (long i = 0; i < size; i++)
-        if (starts_with(start + i, "GLIBC_PRIVATE")) return 1;
-    return 0;
+        if (starts_with(start + i, "GLIBC_PRIVATE")) return true;
+    return false;
 }
 
 /* The stack has the number of arguments, then the arguments and the variables, each up to a null. */
-_Noreturn void launch(long *stack) {
+[[noreturn]] void launch(long *stack) {
     long argument_count = stack[0], variable_count = 0;
     const char **given = (const char **)(stack + 1), **inherited = given + argument_count + 1;
     while (inherited[variable_count]) variable_count++;
@@ -121,7 +122,7 @@ _Noreturn void launch(long *stack) {
     static char paths[3][PATH_BYTES_MAX + sizeof("/" PYTHON_BINARY)];
     const char *bundle = find_bundle();
     const char *python = join(paths[0], bundle, "/" PYTHON_BINARY);
-    int has_glibc = machine_has_glibc();
+    bool has_glibc = machine_has_glibc();
     const char *program = has_glibc ? python : join(paths[1], bundle, "/libexec/ld.so");
 
     const char *arguments[COUNT(LOADER_OPTIONS) + COUNT(ARGUMENTS) + argument_count + 3];
@@ -131,7 +132,7 @@ _Noreturn void launch(long *stack) {
     if (!has_glibc) *end++ = python;
     end = append(end, ARGUMENTS);
     if (argument_count) end = append(end, given + 1);
-    *end = 0;
+    *end = nullptr;
 
     const char *variables[COUNT(VARIABLES) + variable_count];
     for (end = append(variables, VARIABLES); *inherited; inherited++) {
@@ -140,7 +141,7 @@ _Noreturn void launch(long *stack) {
         if (!has_glibc && starts_with(*inherited, "LD_")) continue;
         *end++ = *inherited;
     }
-    *end = 0;
+    *end = nullptr;
 
     call(EXECVE, (long)program, arguments, (long)variables, 0);
     print("fusee: cannot start ");

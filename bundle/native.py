@@ -1,6 +1,6 @@
 """A hook for hatchling, which compiles the optional native module if this machine can.
 
-Without a compiler or Python's headers, or with FUSEE_NATIVE=0, the wheel is pure.
+Without a compiler for C23 or Python's headers, or with FUSEE_NATIVE=0, the wheel is pure.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from packaging.tags import platform_tags
 
 SOURCE = "fusee/record/codec/_native.c"
 MODULE = "fusee/record/codec/_native.abi3.so"
-ABI = "cp311-abi3"
+ABI = "cp315-abi3"
 
 
 def compile_module(source: Path, target: Path, *options: str) -> None:
@@ -27,7 +27,8 @@ def compile_module(source: Path, target: Path, *options: str) -> None:
     shared = ["-shared"]
     if sys.platform == "darwin":
         shared = ["-bundle", "-undefined", "dynamic_lookup"]
-    command = [*shlex.split(os.environ.get("CC") or "cc"), *shared, "-fPIC", "-O3", "-DNDEBUG"]
+    command = [*shlex.split(os.environ.get("CC") or "cc"), *shared, "-fPIC"]
+    command += ["-std=c23", "-O3", "-DNDEBUG"]
     command += [f"-I{sysconfig.get_path(name)}" for name in ("include", "platinclude")]
     command += [*shlex.split(os.environ.get("CFLAGS", "")), *options]
     subprocess.run([*command, source, "-o", target], check=True)

@@ -20,9 +20,11 @@ def compiled(name: str, place: Path) -> str:
     """Compile a library into a directory, and return its path."""
     source, library = Path(__file__).with_name(f"{name}.c"), place.resolve() / f"{name}.so"
     if not library.exists():
-        command = ["cc", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"]
+        command = ["cc", "-std=c23", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"]
         try:
             subprocess.run(command, check=True)
         except (OSError, subprocess.CalledProcessError) as error:
-            raise BenchmarkError(f"this row needs a C compiler named `cc`: {error}") from error
+            raise BenchmarkError(
+                f"this row needs a compiler for C23 named `cc`: {error}"
+            ) from error
     return str(library)

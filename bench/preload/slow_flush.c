@@ -11,18 +11,18 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FLUSH_NS = 1000000, SECOND_NS = 1000000000 };
+enum { FLUSH_NS = 1'000'000, SECOND_NS = 1'000'000'000 };
 
 static void finish_flush(struct timespec began) {
     long ns = began.tv_nsec + FLUSH_NS;
     struct timespec end = {began.tv_sec + ns / SECOND_NS, ns % SECOND_NS};
-    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {}
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, nullptr) == EINTR) {}
 }
 
-static int is_synchronous(int fd) { return fcntl(fd, F_GETFL) & O_DSYNC; }
+static bool is_synchronous(int fd) { return fcntl(fd, F_GETFL) & O_DSYNC; }
 
 #define FORWARD(waits, name, ...)                      \
-    static __typeof__(name) *real;                     \
+    static typeof(name) *real;                         \
     if (!real) real = dlsym(RTLD_NEXT, #name);         \
     struct timespec began;                             \
     clock_gettime(CLOCK_MONOTONIC, &began);            \
@@ -30,9 +30,9 @@ static int is_synchronous(int fd) { return fcntl(fd, F_GETFL) & O_DSYNC; }
     if (result >= 0 && (waits)) finish_flush(began);   \
     return result
 
-int fsync(int fd) { FORWARD(1, fsync, fd); }
+int fsync(int fd) { FORWARD(true, fsync, fd); }
 
-int fdatasync(int fd) { FORWARD(1, fdatasync, fd); }
+int fdatasync(int fd) { FORWARD(true, fdatasync, fd); }
 
 int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags) {
     FORWARD(flags & SYNC_FILE_RANGE_WAIT_AFTER, sync_file_range, fd, offset, size, flags);

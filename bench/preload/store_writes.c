@@ -8,14 +8,14 @@
 
 _Atomic long long store_written_bytes;
 
-static int is_store(int fd) {
+static bool is_store(int fd) {
     char link[32], path[PATH_MAX] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/runs.db");
 }
 
 #define FORWARD(name, fd, ...)                                         \
-    static __typeof__(name) *real;                                     \
+    static typeof(name) *real;                                         \
     if (!real) real = dlsym(RTLD_NEXT, #name);                         \
     ssize_t written = real(fd, __VA_ARGS__);                           \
     if (written > 0 && is_store(fd)) store_written_bytes += written;   \

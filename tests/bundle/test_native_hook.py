@@ -42,13 +42,23 @@ def test_without_a_compiler_or_on_request_the_wheel_is_pure(tmp_path, monkeypatc
     assert native_files(wheel) == []
 
 
+def test_with_a_compiler_that_lacks_c23_the_wheel_is_pure(tmp_path, monkeypatch):
+    compiler = tmp_path / "old-cc"
+    compiler.write_text('#!/bin/sh\ncase "$*" in *-std=c23*) exit 1;; esac\nexec cc "$@"\n')
+    compiler.chmod(0o755)
+    monkeypatch.setenv("CC", str(compiler))
+    monkeypatch.delenv("FUSEE_NATIVE", raising=False)
+
+    assert build(tmp_path).name.endswith("-py3-none-any.whl")
+
+
 @needs_compiler
 def test_with_a_compiler_the_wheel_has_a_module_that_loads(tmp_path, monkeypatch):
     monkeypatch.delenv("FUSEE_NATIVE", raising=False)
 
     wheel = build(tmp_path)
 
-    assert "-cp311-abi3-" in wheel.name
+    assert "-cp315-abi3-" in wheel.name
     assert native_files(wheel) == [MODULE]
     shutil.unpack_archive(wheel, tmp_path, "zip")
     program = "from fusee.record.codec import native; print(native.take.__self__.__file__)"

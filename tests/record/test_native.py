@@ -49,7 +49,9 @@ pytestmark = pytest.mark.skipif(native.take is None, reason="the native module i
 
 def load(path):
     spec = importlib.util.spec_from_file_location("_native", path)
-    return importlib.util.module_from_spec(spec).take
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module.take
 
 
 @pytest.fixture(autouse=True)

@@ -4,11 +4,11 @@
  * decides. native.py describes the nodes, and this file trusts their shape. It writes punctuation,
  * null, booleans, ints of 64 bits, decimals and text without escapes. msgspec writes other leaves.
  *
- * A function that returns an int returns whether the value is simple. One that returns an object
- * returns a new reference, or NULL if the value is not simple. Then an exception may be set, so
+ * A function that returns a bool returns whether the value is simple. One that returns an object
+ * returns a new reference, or nullptr if the value is not simple. Then an exception may be set, so
  * its caller only frees what it holds.
  */
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030F0000
 #include <Python.h>
 #include <math.h>
 #include <string.h>
@@ -25,14 +25,14 @@ enum { STATE_GIVEN, STATE_EXTRA, STATE_PRIVATE, STATE_NAMES, STATE_SORTED_NAMES 
 typedef struct {
     char *data;
     Py_ssize_t size, room;
-    int has_failed; /* Memory ran out. The buffer then ignores all changes. */
+    bool has_failed; /* Memory ran out. The buffer then ignores all changes. */
 } Buffer;
 
 typedef struct {
     Buffer json;
     Buffer patch;    /* The patch of the outermost model that the pass is in. */
     PyObject *write; /* Returns the JSON of a value. */
-    int copies;      /* If not, each walk returns the value itself. */
+    bool copies;     /* If not, each walk returns the value itself. */
     int depth;
 } Pass;
 
@@ -42,7 +42,7 @@ static PyObject *walk(Pass *pass, PyObject *node, PyObject *value);
 
 static void grow(Buffer *buffer, Py_ssize_t more) {
     Py_ssize_t room = 2 * (buffer->size + more) + 2048;
-    char *data = buffer->has_failed ? NULL : PyMem_Realloc(buffer->data, room);
+    char *data = buffer->has_failed ? nullptr : PyMem_Realloc(buffer->data, room);
     if (data) buffer->data = data;
     buffer->room = data ? room : 0;
     buffer->has_failed = !data;
@@ -84,19 +84,19 @@ static char *digits(char *end, unsigned long long number) {
 /* ---------------------------------------------------------------- leaves */
 
 /* Lets msgspec write a value. Only a patch may contain a tag: in the JSON it is a user's text. */
-static int put_written(Pass *pass, Buffer *buffer, PyObject *value) {
-    PyObject *bytes = PyObject_CallFunctionObjArgs(pass->write, value, NULL);
-    const char *text = bytes ? PyBytes_AsString(bytes) : NULL;
-    int is_simple = text && (buffer == &pass->patch || !strstr(text, "\"$fusee\""));
+static bool put_written(Pass *pass, Buffer *buffer, PyObject *value) {
+    PyObject *bytes = PyObject_CallFunctionObjArgs(pass->write, value, nullptr);
+    const char *text = bytes ? PyBytes_AsString(bytes) : nullptr;
+    bool is_simple = text && (buffer == &pass->patch || !strstr(text, "\"$fusee\""));
     if (is_simple) put_bytes(buffer, bytes);
     Py_XDECREF(bytes);
     return is_simple;
 }
 
-static int put_str(Pass *pass, PyObject *value) {
+static bool put_str(Pass *pass, PyObject *value) {
     Py_ssize_t size;
     const char *text = PyUnicode_AsUTF8AndSize(value, &size);
-    if (!text) return 0;
+    if (!text) return false;
     unsigned char is_unusual = 0;
     for (Py_ssize_t i = 0; i < size; i++) { /* It has no branch, so compilers vectorize it. */
         unsigned char c = (unsigned char)text[i];
@@ -104,32 +104,32 @@ static int put_str(Pass *pass, PyObject *value) {
     }
     if (is_unusual) return put_written(pass, &pass->json, value);
     put_quoted(&pass->json, text, size);
-    return 1;
+    return true;
 }
 
-static int put_int(Pass *pass, PyObject *value) {
+static bool put_int(Pass *pass, PyObject *value) {
     int overflows;
     long long number = PyLong_AsLongLongAndOverflow(value, &overflows);
-    if (overflows) return 0;
+    if (overflows) return false;
     char text[24], *end = text + sizeof text;
     char *start = digits(end, number < 0 ? -(unsigned long long)number : (unsigned long long)number);
     if (number < 0) *--start = '-';
     put(&pass->json, start, end - start);
-    return 1;
+    return true;
 }
 
-static int put_decimal(Pass *pass, PyObject *value) {
+static bool put_decimal(Pass *pass, PyObject *value) {
     Py_ssize_t size;
     PyObject *str = PyObject_Str(value);
-    const char *text = str ? PyUnicode_AsUTF8AndSize(str, &size) : NULL;
-    int is_finite = text && text[text[0] == '-'] <= '9'; /* The others begin with a letter. */
+    const char *text = str ? PyUnicode_AsUTF8AndSize(str, &size) : nullptr;
+    bool is_finite = text && text[text[0] == '-'] <= '9'; /* The others begin with a letter. */
     if (is_finite) put_quoted(&pass->json, text, size);
     Py_XDECREF(str);
     return is_finite;
 }
 
 /* Writes a scalar of JSON. With `is_checked`, a value of any other class is simple too. */
-static int put_scalar(Pass *pass, PyObject *value, int is_checked) {
+static bool put_scalar(Pass *pass, PyObject *value, bool is_checked) {
     if (PyUnicode_CheckExact(value)) return put_str(pass, value);
     if (PyLong_CheckExact(value)) return put_int(pass, value);
     if (PyFloat_CheckExact(value))
@@ -138,23 +138,24 @@ static int put_scalar(Pass *pass, PyObject *value, int is_checked) {
     else if (value == Py_True) PUT(&pass->json, "true");
     else if (value == Py_False) PUT(&pass->json, "false");
     else return is_checked && put_written(pass, &pass->json, value);
-    return 1;
+    return true;
 }
 
-static int put_leaf(Pass *pass, PyObject *node, PyObject *value) {
-    if ((PyObject *)Py_TYPE(value) != AT(node, 1)) return 0;
+static bool put_leaf(Pass *pass, PyObject *node, PyObject *value) {
+    if ((PyObject *)Py_TYPE(value) != AT(node, 1)) return false;
     PyObject *choices = AT(node, 2);
-    return (choices == Py_None || PySet_Contains(choices, value) > 0) && put_scalar(pass, value, 1);
+    return (choices == Py_None || PySet_Contains(choices, value) > 0)
+           && put_scalar(pass, value, true);
 }
 
 /* Leaves a part to the generated Python function, which returns its copy and its patch. */
 static PyObject *walk_call(Pass *pass, PyObject *function, PyObject *value) {
     PyObject *pair = PyObject_CallFunction(function, "Oi", value, pass->depth);
-    if (!pair) return NULL;
+    if (!pair) return nullptr;
     PyObject *copy = AT(pair, 0), *patch = AT(pair, 1);
-    int is_simple = put_written(pass, &pass->json, copy)
+    bool is_simple = put_written(pass, &pass->json, copy)
                     && (!PyObject_IsTrue(patch) || put_written(pass, &pass->patch, patch));
-    copy = is_simple ? Py_NewRef(pass->copies ? copy : value) : NULL;
+    copy = is_simple ? Py_NewRef(pass->copies ? copy : value) : nullptr;
     Py_DECREF(pair);
     return copy;
 }
@@ -182,8 +183,8 @@ static void key_patch(Buffer *patch, Py_ssize_t start, Py_ssize_t at, PyObject *
 }
 
 static PyObject *walk_sequence(Pass *pass, PyObject *node, PyObject *value, PyTypeObject *cls) {
-    PyObject *list = Py_TYPE(value) == cls ? PySequence_List(value) : NULL;
-    if (!list) return NULL;
+    PyObject *list = Py_TYPE(value) == cls ? PySequence_List(value) : nullptr;
+    if (!list) return nullptr;
     Py_ssize_t start = pass->patch.size;
     PUT(&pass->json, "[");
     for (Py_ssize_t index = 0; index < Py_SIZE(list); index++) {
@@ -192,9 +193,9 @@ static PyObject *walk_sequence(Pass *pass, PyObject *node, PyObject *value, PyTy
         PyObject *copy = walk(pass, node, PyList_GetItem(list, index));
         if (!copy || PyList_SetItem(list, index, copy)) {
             Py_DECREF(list);
-            return NULL;
+            return nullptr;
         }
-        if (pass->patch.size > at) key_patch(&pass->patch, start, at, NULL, index);
+        if (pass->patch.size > at) key_patch(&pass->patch, start, at, nullptr, index);
     }
     PUT(&pass->json, "]");
     if (pass->patch.size > start) PUT(&pass->patch, "}}");
@@ -205,10 +206,10 @@ static PyObject *walk_sequence(Pass *pass, PyObject *node, PyObject *value, PyTy
 }
 
 /* Writes the key of a dict's item. With a `field`, the key must be the name of that field. */
-static int put_key(Pass *pass, PyObject *field, PyObject *key) {
-    if (!PyUnicode_CheckExact(key)) return 0;
+static bool put_key(Pass *pass, PyObject *field, PyObject *key) {
+    if (!PyUnicode_CheckExact(key)) return false;
     if (!field) {
-        int is_simple = put_str(pass, key);
+        bool is_simple = put_str(pass, key);
         PUT(&pass->json, ":");
         return is_simple;
     }
@@ -219,16 +220,16 @@ static int put_key(Pass *pass, PyObject *field, PyObject *key) {
 
 /* Walks a dict whose values all have one `node`, or else one that has exactly these `fields`. */
 static PyObject *walk_dict(Pass *pass, PyObject *node, PyObject *fields, PyObject *value) {
-    if (!PyDict_CheckExact(value)) return NULL;
+    if (!PyDict_CheckExact(value)) return nullptr;
     PyObject *key, *item, *dict = pass->copies ? PyDict_Copy(value) : Py_NewRef(value);
-    if (!dict) return NULL;
+    if (!dict) return nullptr;
     Py_ssize_t start = pass->patch.size, place = 0, index = 0;
     Py_ssize_t count = fields ? Py_SIZE(fields) : PyDict_Size(dict);
-    int is_simple = 1;
+    bool is_simple = true;
     PUT(&pass->json, "{");
     for (; is_simple && index < count && PyDict_Next(dict, &place, &key, &item); index++) {
         Py_ssize_t at = pass->patch.size;
-        PyObject *field = fields ? PyList_GetItem(fields, index) : NULL, *copy = NULL;
+        PyObject *field = fields ? PyList_GetItem(fields, index) : nullptr, *copy = nullptr;
         Py_INCREF(key);
         Py_INCREF(item);
         if (index) PUT(&pass->json, ",");
@@ -247,7 +248,6 @@ static PyObject *walk_dict(Pass *pass, PyObject *node, PyObject *fields, PyObjec
 
 /* ---------------------------------------------------------------- classes */
 
-static PyObject *dict_name;
 static descrgetfunc get_slot;
 static descrsetfunc set_slot;
 
@@ -258,14 +258,14 @@ static void reopen_patch(Buffer *patch, Py_ssize_t start) {
 }
 
 /* Adds the names of a model's given fields to its patch. Each must be one of `sorted_names`. */
-static int put_given(Buffer *patch, Py_ssize_t start, PyObject *given, PyObject *sorted_names) {
+static bool put_given(Buffer *patch, Py_ssize_t start, PyObject *given, PyObject *sorted_names) {
     Py_ssize_t count = 0;
     reopen_patch(patch, start);
     PUT(patch, "\"set\":[");
     for (Py_ssize_t index = 0; index < Py_SIZE(sorted_names); index++) {
         PyObject *name_and_json = AT(sorted_names, index);
         int is_given = PySet_Contains(given, AT(name_and_json, 0));
-        if (is_given < 0) return 0;
+        if (is_given < 0) return false;
         if (is_given && count++) PUT(patch, ",");
         if (is_given) put_bytes(patch, AT(name_and_json, 1));
     }
@@ -274,38 +274,38 @@ static int put_given(Buffer *patch, Py_ssize_t start, PyObject *given, PyObject 
 }
 
 /* Checks what a pydantic model holds besides its fields, and gives it to the copy. */
-static int walk_state(Pass *pass, PyObject *state, PyObject *value, PyObject *copy,
-                      Py_ssize_t start) {
+static bool walk_state(Pass *pass, PyObject *state, PyObject *value, PyObject *copy,
+                       Py_ssize_t start) {
     for (int slot = STATE_EXTRA; slot <= STATE_PRIVATE; slot++) {
-        PyObject *found = get_slot(AT(state, slot), value, NULL);
-        int is_none = found == Py_None;
+        PyObject *found = get_slot(AT(state, slot), value, nullptr);
+        bool is_none = found == Py_None;
         Py_XDECREF(found);
-        if (!is_none || (pass->copies && set_slot(AT(state, slot), copy, Py_None))) return 0;
+        if (!is_none || (pass->copies && set_slot(AT(state, slot), copy, Py_None))) return false;
     }
-    PyObject *given = NULL, *own = get_slot(AT(state, STATE_GIVEN), value, NULL);
+    PyObject *given = nullptr, *own = get_slot(AT(state, STATE_GIVEN), value, nullptr);
     if (own && PySet_CheckExact(own)) given = pass->copies ? PySet_New(own) : Py_NewRef(own);
     Py_XDECREF(own);
-    if (!given) return 0;
+    if (!given) return false;
     /* Names of fields form no cycle, so the garbage collector need not visit the copy's set. */
     if (pass->copies) PyObject_GC_UnTrack(given);
-    int is_simple = PyObject_RichCompareBool(given, AT(state, STATE_NAMES), Py_EQ);
-    if (!is_simple) is_simple = put_given(&pass->patch, start, given, AT(state, STATE_SORTED_NAMES));
-    is_simple = is_simple > 0 && !(pass->copies && set_slot(AT(state, STATE_GIVEN), copy, given));
+    int has_all = PyObject_RichCompareBool(given, AT(state, STATE_NAMES), Py_EQ);
+    bool is_simple = has_all ? has_all > 0
+                             : put_given(&pass->patch, start, given, AT(state, STATE_SORTED_NAMES));
+    is_simple = is_simple && !(pass->copies && set_slot(AT(state, STATE_GIVEN), copy, given));
     Py_DECREF(given);
     return is_simple;
 }
 
 static PyObject *walk_object(Pass *pass, PyObject *node, PyObject *value) {
     PyTypeObject *cls = (PyTypeObject *)AT(node, 1);
-    if (Py_TYPE(value) != cls) return NULL;
+    if (Py_TYPE(value) != cls) return nullptr;
     Py_ssize_t start = pass->patch.size;
-    PyObject *own = PyObject_GenericGetDict(value, NULL), *state = AT(node, 3);
-    PyObject *fields = own ? walk_dict(pass, NULL, AT(node, 2), own) : NULL;
+    PyObject *own = PyObject_GenericGetDict(value, nullptr), *state = AT(node, 3);
+    PyObject *fields = own ? walk_dict(pass, nullptr, AT(node, 2), own) : nullptr;
     Py_XDECREF(own);
-    if (!fields) return NULL;
+    if (!fields) return nullptr;
     PyObject *copy = pass->copies ? PyType_GenericAlloc(cls, 0) : Py_NewRef(value);
-    /* After PyObject_GenericSetDict, Python 3.13.0 would not find the attributes. */
-    if (copy && pass->copies && PyObject_GenericSetAttr(copy, dict_name, fields)) Py_CLEAR(copy);
+    if (copy && pass->copies && PyObject_GenericSetDict(copy, fields, nullptr)) Py_CLEAR(copy);
     if (copy && state != Py_None && !walk_state(pass, state, value, copy, start)) Py_CLEAR(copy);
     Py_DECREF(fields);
     return copy;
@@ -319,7 +319,7 @@ static PyObject *walk_tagged(Pass *pass, PyObject *node, PyObject *value) {
     pass->write = AT(node, 3);
     PyObject *copy = walk(pass, AT(node, 1), value);
     pass->write = outer_write;
-    if (!copy) return NULL;
+    if (!copy) return nullptr;
     if (Py_SIZE(reader)) {
         reopen_patch(&pass->patch, 0);
         put_bytes(&pass->patch, reader);
@@ -337,10 +337,10 @@ static PyObject *walk_tagged(Pass *pass, PyObject *node, PyObject *value) {
 /* ---------------------------------------------------------------- any node */
 
 static PyObject *walk_container(Pass *pass, long kind, PyObject *node, PyObject *value) {
-    if (pass->depth >= DEPTH_MAX) return NULL;
+    if (pass->depth >= DEPTH_MAX) return nullptr;
     pass->depth++;
     PyObject *copy = kind == OBJECT ? walk_object(pass, node, value)
-                     : kind == DICT ? walk_dict(pass, node, NULL, value)
+                     : kind == DICT ? walk_dict(pass, node, nullptr, value)
                      : walk_sequence(pass, node, value, kind == LIST ? &PyList_Type : &PyTuple_Type);
     pass->depth--;
     return copy;
@@ -349,18 +349,18 @@ static PyObject *walk_container(Pass *pass, long kind, PyObject *node, PyObject 
 static PyObject *walk_union(Pass *pass, PyObject *node, PyObject *value) {
     PyObject *member = PyDict_GetItemWithError(AT(node, 1), (PyObject *)Py_TYPE(value));
     if (!member && !PyErr_Occurred()) member = AT(node, 2);
-    return member ? walk(pass, member, value) : NULL;
+    return member ? walk(pass, member, value) : nullptr;
 }
 
 static PyObject *walk(Pass *pass, PyObject *node, PyObject *value) {
-    if (!Py_SIZE(node)) return NULL;
+    if (!Py_SIZE(node)) return nullptr;
     long kind = PyLong_AsLong(AT(node, 0));
-    int is_simple;
+    bool is_simple;
     switch (kind) {
     case ANY:
         if (PyDict_CheckExact(value)) return walk_container(pass, DICT, node, value);
         if (PyList_CheckExact(value)) return walk_container(pass, LIST, node, value);
-        is_simple = put_scalar(pass, value, 0);
+        is_simple = put_scalar(pass, value, false);
         break;
     case LEAF: is_simple = put_leaf(pass, node, value); break;
     case DECIMAL:
@@ -372,18 +372,15 @@ static PyObject *walk(Pass *pass, PyObject *node, PyObject *value) {
     case OBJECT: return walk_container(pass, kind, node, value);
     default: return walk_container(pass, kind, AT(node, 1), value);
     }
-    return is_simple ? Py_NewRef(value) : NULL;
+    return is_simple ? Py_NewRef(value) : nullptr;
 }
 
-static PyObject *take(PyObject *module, PyObject *const *args, Py_ssize_t count) {
-    (void)module;
+static PyObject *take(PyObject *, PyObject *const *args, Py_ssize_t count) {
     if (count != 4) return PyErr_Format(PyExc_TypeError, "call take(node, write, value, copies)");
     Pass pass = {.write = args[1], .copies = args[3] == Py_True};
-    PyObject *taken = NULL, *copy = walk(&pass, args[0], args[2]);
-    /* Python 3.11 rejects the format "y#" in a module that was built with the headers of 3.13. */
+    PyObject *taken = nullptr, *copy = walk(&pass, args[0], args[2]);
     if (copy && !pass.json.has_failed && !pass.patch.has_failed)
-        taken = Py_BuildValue(
-            "NO", PyBytes_FromStringAndSize(pass.json.data, pass.json.size), copy);
+        taken = Py_BuildValue("y#O", pass.json.data, pass.json.size, copy);
     else if (!PyErr_Occurred())
         taken = Py_NewRef(Py_None);
     Py_XDECREF(copy);
@@ -393,20 +390,25 @@ static PyObject *take(PyObject *module, PyObject *const *args, Py_ssize_t count)
 }
 
 static PyMethodDef methods[] = {
-    {"take", (PyCFunction)(void (*)(void))take, METH_FASTCALL,
+    {"take", (PyCFunction)(void (*)())take, METH_FASTCALL,
      "Return the JSON and the copy of a simple value, or None."},
-    {NULL, NULL, 0, NULL},
+    {},
 };
 
-static PyModuleDef definition = {
-    PyModuleDef_HEAD_INIT, .m_name = "fusee.record.codec._native", .m_size = -1, .m_methods = methods,
-};
-
-PyMODINIT_FUNC PyInit__native(void) {
+static int initialize(PyObject *module) {
     get_slot = (descrgetfunc)PyType_GetSlot(&PyMemberDescr_Type, Py_tp_descr_get);
     set_slot = (descrsetfunc)PyType_GetSlot(&PyMemberDescr_Type, Py_tp_descr_set);
-    if (!(dict_name = PyUnicode_InternFromString("__dict__"))) return NULL;
-    PyObject *module = PyModule_Create(&definition);
-    if (module && PyModule_AddIntMacro(module, NODES_VERSION)) Py_CLEAR(module);
-    return module;
+    return PyModule_AddIntMacro(module, NODES_VERSION);
 }
+
+PyABIInfo_VAR(abi);
+
+static PySlot slots[] = {
+    PySlot_STATIC_DATA(Py_mod_abi, &abi),
+    PySlot_STATIC_DATA(Py_mod_name, "fusee.record.codec._native"),
+    PySlot_STATIC_DATA(Py_mod_methods, methods),
+    PySlot_FUNC(Py_mod_exec, initialize),
+    PySlot_END,
+};
+
+PyMODEXPORT_FUNC PyModExport__native() { return slots; }
