@@ -4,7 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>invalid.fusee.examples</groupId>
@@ -22,6 +22,7 @@
   </modules>
 
   <properties>
+    <java.version>25</java.version>
     <format.style>PALANTIR</format.style>
   </properties>
 
@@ -34,10 +35,10 @@
           <plugin>
             <groupId>com.diffplug.spotless</groupId>
             <artifactId>spotless-maven-plugin</artifactId>
-            <version>3.10.4</version>
+            <version>3.12.0</version>
             <configuration>
               <java>
-                <palantirJavaFormat><version>2.97.0</version><style>${format.style}</style></palantirJavaFormat>
+                <palantirJavaFormat><version>2.103.0</version><style>${format.style}</style></palantirJavaFormat>
               </java>
             </configuration>
             <executions>
@@ -59,7 +60,7 @@
                 <path>
                   <groupId>com.google.errorprone</groupId>
                   <artifactId>error_prone_core</artifactId>
-                  <version>2.42.0</version>
+                  <version>2.54.0</version>
                 </path>
               </annotationProcessorPaths>
             </configuration>

@@ -7,16 +7,16 @@ CHECK_MVN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" $(EXAMPLES_MVN)
 STARTER := java/spring-boot-starter
 MAVEN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" mvn --batch-mode --file java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
 
-demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host under load, alone and in a group; needs Maven and JDK 17 or later
+demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host under load, alone and in a group; needs JDK 25 and Maven 3.10
 	@$(BIN)/python -m cluster.local.shop_demo java $(ARGS)
 
 java-examples:
-	@command -v mvn > /dev/null || { echo "the examples in Java need Maven and JDK 17 or later"; exit 1; }
+	@command -v mvn > /dev/null || { echo "the examples in Java need JDK 25 and Maven 3.10"; exit 1; }
 	@echo "building the examples in Java"
 	@$(EXAMPLES_MVN) --projects :shop,:worker --also-make package
 
 # Error Prone runs in the compiler, so it would skip the classes that another build has left.
-test-java: $(DEV) ## lint and test the Java SDK against the real host, with the conformance suite; needs JDK 17 and Maven
+test-java: $(DEV) ## lint and test the Java SDK against the real host, with the conformance suite; needs JDK 25 and Maven 3.10
 	@rm -rf java/target/classes java/target/test-classes examples/manual/java/target
 	@$(MAVEN) -Plint spotless:check test
 	@$(CHECK_MVN) --projects :manual --also-make -P check-examples verify
@@ -34,9 +34,9 @@ docs-java: ## build the Javadoc of the SDK and its starter into build/api/java
 	@cp -R java/target/reports/apidocs build/api/java
 	@cp -R $(STARTER)/target/reports/apidocs build/api/java/spring-boot-starter
 
-test-java-slow: $(DEV) docs-java build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
-	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=none
-	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
+test-java-slow: $(DEV) docs-java ## test the Java SDK on servers, groups and the oldest Jackson
+	@$(MAVEN) test -DexcludedGroups=none
+	@$(MAVEN) surefire:test -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
 	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
 
 test-manual-java: $(DEV) ## test only the code of docs/languages/java.md
@@ -52,7 +52,3 @@ java-example-checks: $(CLUSTER)
 
 java-clean:
 	rm -rf java/target $(STARTER)/target examples/target examples/manual/java/target examples/java_shop/target examples/five_languages/java/target
-
-build/jdk-%/bin/java:
-	@echo "environment: Java $*"
-	@micromamba create --quiet --yes --prefix "$(CURDIR)/build/jdk-$*" --channel conda-forge openjdk=$*

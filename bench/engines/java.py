@@ -1,6 +1,6 @@
 """Compare the Java SDK with Fusee in Python, and with the Java SDKs of Restate and Temporal.
 
-It needs Maven and a JDK of version 17 or later. The first run installs the other engines. The exit
+It needs JDK 25 and Maven 3.10. The first run installs the other engines. The exit
 code is 1 if a bound is missed. bench/METHOD.md has the method.
 """
 
@@ -41,7 +41,7 @@ def compile_program(driver: str, cache: Path) -> None:
     )  # fmt: skip
     (program,) = SDK.glob(f"bench/*/bench/{driver.title()}Program.java")
     run_build(
-        project, "javac", "-encoding", "UTF-8", "-proc:none", "-cp", f"{output}/*",
+        project, "javac", "-proc:none", "-cp", f"{output}/*",
         "-sourcepath", os.pathsep.join(map(str, SOURCES)), "-d", str(output), str(program),
     )  # fmt: skip
 

@@ -469,7 +469,7 @@ final class Codec {
     String likelyRename(Json json, Type type) {
         var renames = new ArrayList<String>();
         decode(json, type, renames);
-        return renames.isEmpty() ? null : renames.get(0);
+        return renames.isEmpty() ? null : renames.getFirst();
     }
 
     static String renameText(String missing, String unknown) {
@@ -544,7 +544,7 @@ final class Codec {
         for (var field : known.properties()) {
             String key = !given.has(field.getKey()) && aliases.hasNext() ? aliases.next() : field.getKey();
             if (!given.has(key) && !others.get(true).isEmpty()) {
-                String unknown = others.get(true).get(0);
+                String unknown = others.get(true).getFirst();
                 String text = renameText(key, unknown) + "; give a renamed field a @JsonAlias";
                 if (skipped.get(unknown).stream()
                         .anyMatch(owner -> isRequired(owner.findProperty(key), field.getValue()))) {
@@ -563,8 +563,7 @@ final class Codec {
 
     private static String textOf(Throwable error) {
         if (error instanceof JsonMappingException e && !e.getPath().isEmpty()) {
-            return e.getOriginalMessage() + ", in "
-                    + e.getPath().get(e.getPath().size() - 1);
+            return e.getOriginalMessage() + ", in " + e.getPath().getLast();
         }
         return error instanceof JsonProcessingException e
                 ? e.getOriginalMessage()

@@ -37,6 +37,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 
 /** Finds the data that the decoded copy of a value lacks, also where its class has no {@code equals}. */
+@SuppressWarnings("ReferenceEquality") // The equals of an application's class may ignore some of its data.
 final class Differences {
     /** The fields that make up the state of a class. The JDK's own are listed, but not accessible. */
     static final ClassValue<List<Field>> FIELDS = new ClassValue<>() {
@@ -296,7 +297,7 @@ final class Differences {
         return trees.readTree(mapper.writeValueAsString(Collections.singletonList(value)));
     }
 
-    /** Java 17 may print a double with more digits than the float from whose text it was read. */
+    /** A short decimal that is too small for a double counts as its rounded copy, because released programs may store one. */
     private static boolean isSameScalar(JsonNode value, JsonNode copy) {
         if (!value.isNumber() || !copy.isNumber()) {
             return value.equals(copy);

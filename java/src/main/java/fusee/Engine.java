@@ -254,7 +254,7 @@ public final class Engine extends Client implements AutoCloseable {
         }
 
         /**
-         * Runs workflow code on platform threads also from Java 25 on. Use it if the application computes on virtual threads,
+         * Runs workflow code on platform threads. Use it if the application computes on virtual threads,
          * because all runs stand still while one waits for a carrier.
          */
         public Builder platformThreads() {

@@ -110,6 +110,7 @@ final class ExceptionState {
         return data.fields.isEmpty() ? null : Json.of(data);
     }
 
+    @SuppressWarnings("ReferenceEquality") // An exception may define its own equals.
     private static Json write(Object value, Field field, Throwable error, Codec codec) {
         if (value == null) {
             return Json.NULL;
@@ -160,7 +161,7 @@ final class ExceptionState {
             }
             field.getValue().set(copy, read(value, field.getValue(), cause, codec));
         }
-        var unused = Arrays.asList(copy.getMessage(), copy.getCause()); // An override may fail on a copy.
+        var _ = Arrays.asList(copy.getMessage(), copy.getCause()); // An override may fail on a copy.
         return copy;
     }
 

@@ -180,6 +180,7 @@ final class Execution {
     }
 
     /** Gives the workflow's end, and deals with the outcomes that its code has not looked at. */
+    @SuppressWarnings("ReferenceEquality") // Only this very command continues the run.
     void end(Scheduler.Root main) {
         boolean continues = main.end == next && !main.isCancelled;
         boolean succeeds = continues || main.end instanceof Wire.ReturnCommand;

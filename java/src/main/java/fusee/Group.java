@@ -117,6 +117,7 @@ final class Group<T extends Task<?>> {
     }
 
     /** Adds the failures of the other tasks, such as that of a refund, as suppressed exceptions. */
+    @SuppressWarnings("ReferenceEquality") // An exception cannot suppress itself, but may suppress an equal one.
     private <E extends Exception> E withFailedCleanup(E error) {
         for (T task : tasks) {
             if (execution.failed.remove(task) && task.error() != error) {

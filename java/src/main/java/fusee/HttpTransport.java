@@ -34,7 +34,7 @@ final class HttpTransport implements Transport {
 
     private static final int BACKOFF_MILLIS_MAX = 1000;
 
-    /** Before Java 21 a client cannot be closed, so all transports share the default one. */
+    /** An HttpClient has threads and a {@link Client} is never closed, so all transports share the default one. */
     private static final class Shared {
         static final HttpClient CLIENT =
                 HttpClient.newBuilder().connectTimeout(Duration.ofSeconds(5)).build();

@@ -54,23 +54,24 @@ class Message {
     }
 
     private static void append(StringBuilder out, Object value) {
-        if (value instanceof String text) {
-            JsonStringEncoder.getInstance().quoteAsString(text, out.append('"'));
-            out.append('"');
-        } else if (value instanceof Long || value instanceof Boolean) {
-            out.append(value);
-        } else if (value instanceof Message message) {
-            message.appendTo(out);
-        } else if (value instanceof List<?> items) {
-            out.append('[');
-            String separator = "";
-            for (Object item : items) {
-                append(out.append(separator), item);
-                separator = ",";
+        switch (value) {
+            case String text -> {
+                JsonStringEncoder.getInstance().quoteAsString(text, out.append('"'));
+                out.append('"');
             }
-            out.append(']');
-        } else {
-            out.append((value instanceof Json json ? json : Json.of(value)).text());
+            case Long _, Boolean _ -> out.append(value);
+            case Message message -> message.appendTo(out);
+            case List<?> items -> {
+                out.append('[');
+                String separator = "";
+                for (Object item : items) {
+                    append(out.append(separator), item);
+                    separator = ",";
+                }
+                out.append(']');
+            }
+            case Json json -> out.append(json.text());
+            case null, default -> out.append(Json.of(value).text());
         }
     }
 }

@@ -48,7 +48,7 @@ final class QuickSteps {
         balances.accumulateAndGet(
                 indexOf(name),
                 ALLOWANCE_NANOS - nanos,
-                (balance, change) -> Math.max(-TICK_NANOS, Math.min(balance + change, BALANCE_NANOS_MAX)));
+                (balance, change) -> Math.clamp(balance + change, -TICK_NANOS, BALANCE_NANOS_MAX));
     }
 
     private int indexOf(String name) {

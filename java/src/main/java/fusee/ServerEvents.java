@@ -61,7 +61,7 @@ final class ServerEvents implements HttpResponse.BodySubscriber<Object> {
     @Override
     public void onSubscribe(Flow.Subscription subscription) {
         this.subscription = subscription;
-        var unused = ended.orTimeout(HttpTransport.SILENCE_MAX.toSeconds(), TimeUnit.SECONDS)
+        var _ = ended.orTimeout(HttpTransport.SILENCE_MAX.toSeconds(), TimeUnit.SECONDS)
                 .whenComplete((none, error) -> {
                     arrived.add(List.of(Map.of()));
                     subscription.cancel();

@@ -101,7 +101,7 @@ abstract class Shape {
 
     /** Reports whether a value has exactly these parts. */
     final boolean has(Object value, Object parts) throws ReflectiveOperationException {
-        return (value == null || parts == null) ? value == parts : matches(value, parts);
+        return value == null ? parts == null : parts != null && matches(value, parts);
     }
 
     abstract Object split(Object value, int levels) throws Declined, ReflectiveOperationException;

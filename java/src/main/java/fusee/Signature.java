@@ -83,11 +83,12 @@ record Signature(Type input, Type output) {
             throw new IllegalArgumentException("its class implements several kinds of step; pass a method reference");
         }
         Class<?> owner = function.getClass();
-        while (kinds.get(0).isAssignableFrom(owner.getSuperclass())
-                && List.of(owner.getGenericInterfaces()).contains(kinds.get(0))) {
+        while (kinds.getFirst().isAssignableFrom(owner.getSuperclass())
+                && List.of(owner.getGenericInterfaces()).contains(kinds.getFirst())) {
             owner = owner.getSuperclass(); // A proxy may repeat the interface without its type arguments.
         }
-        var bindings = TYPES.constructType(owner).findSuperType(kinds.get(0)).getBindings();
+        var bindings =
+                TYPES.constructType(owner).findSuperType(kinds.getFirst()).getBindings();
         Function<String, Type> argument = name -> {
             JavaType bound = bindings.findBoundType(name);
             return choose(
@@ -173,20 +174,18 @@ record Signature(Type input, Type output) {
     }
 
     private static boolean isComplete(Type type) {
-        if (type instanceof Class<?> plain) {
-            return plain.isArray() ? isComplete(plain.getComponentType()) : plain.getTypeParameters().length == 0;
-        }
-        if (type instanceof JavaType resolved) {
-            return !resolved.isJavaLangObject()
-                    && resolved.getBindings().getTypeParameters().stream().allMatch(Signature::isComplete);
-        }
-        if (type instanceof ParameterizedType generic) {
-            return Stream.of(generic.getActualTypeArguments()).allMatch(Signature::isComplete);
-        }
-        if (type instanceof WildcardType wildcard) {
-            return isComplete(wildcard.getUpperBounds()[0]);
-        }
-        return type instanceof GenericArrayType array && isComplete(array.getGenericComponentType());
+        return switch (type) {
+            case Class<?> plain ->
+                plain.isArray() ? isComplete(plain.getComponentType()) : plain.getTypeParameters().length == 0;
+            case JavaType resolved ->
+                !resolved.isJavaLangObject()
+                        && resolved.getBindings().getTypeParameters().stream().allMatch(Signature::isComplete);
+            case ParameterizedType generic ->
+                Stream.of(generic.getActualTypeArguments()).allMatch(Signature::isComplete);
+            case WildcardType wildcard -> isComplete(wildcard.getUpperBounds()[0]);
+            case GenericArrayType array -> isComplete(array.getGenericComponentType());
+            case null, default -> false;
+        };
     }
 
     private static SerializedLambda describe(Serializable function) {

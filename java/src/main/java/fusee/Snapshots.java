@@ -81,7 +81,7 @@ final class Snapshots {
     private Object partsOf(Json json) {
         Snapshot snapshot =
                 json == null || json.snapshot() == null ? null : json.snapshot().get();
-        return snapshot != null && snapshot.shape == shape ? snapshot.parts : null;
+        return snapshot != null && snapshot.shape.equals(shape) ? snapshot.parts : null;
     }
 
     private static int slotOf(Object value) {

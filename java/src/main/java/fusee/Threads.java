@@ -3,15 +3,12 @@ package fusee;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** Makes the threads of a session. None inherits a thread-local value, which would belong to another request or run. */
 final class Threads {
-    private static final ThreadFactory VIRTUAL = virtualThreads();
-
     private final ClassLoader loader = Thread.currentThread().getContextClassLoader();
     private final AtomicLong count = new AtomicLong();
 
@@ -27,35 +24,17 @@ final class Threads {
     /** An endless loop on a virtual thread keeps a carrier, so after one blocked turn no more are put at risk. */
     volatile boolean avoidsVirtual;
 
-    /** Before Java 25, a virtual thread that waits inside {@code synchronized} could stop all others. */
-    private static ThreadFactory virtualThreads() {
-        if (Runtime.version().feature() < 25) {
-            return null;
-        }
-        try {
-            Class<?> type = Class.forName("java.lang.Thread$Builder");
-            Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
-            type.getMethod("inheritInheritableThreadLocals", boolean.class).invoke(builder, false);
-            return (ThreadFactory) type.getMethod("factory").invoke(builder);
-        } catch (ReflectiveOperationException e) {
-            throw new IllegalStateException(e);
-        }
-    }
-
     Thread platform(String name, Runnable code) {
-        var thread = new Thread(null, code, name, 0, false);
-        thread.setDaemon(true);
-        thread.setContextClassLoader(loader);
-        return thread;
+        return unstarted(Thread.ofPlatform().daemon(), name, code);
     }
 
     /** Returns a new thread for workflow code, so that no run sees the thread-local values of another. */
     Thread forTask(String name, Runnable code) {
-        if (VIRTUAL == null || avoidsVirtual) {
-            return platform(name, code);
-        }
-        Thread thread = VIRTUAL.newThread(code);
-        thread.setName(name);
+        return avoidsVirtual ? platform(name, code) : unstarted(Thread.ofVirtual(), name, code);
+    }
+
+    private Thread unstarted(Thread.Builder builder, String name, Runnable code) {
+        Thread thread = builder.name(name).inheritInheritableThreadLocals(false).unstarted(code);
         thread.setContextClassLoader(loader);
         return thread;
     }

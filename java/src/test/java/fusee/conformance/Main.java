@@ -209,7 +209,7 @@ public final class Main {
         Supplier<AcceptedUpdate<JsonNode>> send = () ->
                 run(it).startUpdate(update, it.get("value"), it.get("update_id").textValue());
         if (it.is("is_deferred")) {
-            var unused = CompletableFuture.supplyAsync(send, THREADS);
+            var _ = CompletableFuture.supplyAsync(send, THREADS);
             return null;
         }
         AcceptedUpdate<JsonNode> accepted = send.get();

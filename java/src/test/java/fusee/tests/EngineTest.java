@@ -313,9 +313,8 @@ class EngineTest extends Scripts {
     }
 
     @Test
-    @org.junit.jupiter.api.condition.EnabledForJreRange(minVersion = 25)
-    void busyVirtualThreadsHoldNoRun() throws Exception {
-        Script script = ctx -> Thread.currentThread().toString().startsWith("Virtual");
+    void busyVirtualThreadsHoldNoRun() {
+        Script script = ctx -> Thread.currentThread().isVirtual();
         try (Engine engine = builder().platformThreads().open()) {
             assertEquals("false", start(engine, script).result());
         }
@@ -327,7 +326,7 @@ class EngineTest extends Scripts {
                 }
             };
             for (int i = 0; i < Runtime.getRuntime().availableProcessors(); i++) {
-                Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, compute);
+                Thread.startVirtualThread(compute);
             }
             assertEquals("true", heldText(start(engine, script)));
         }

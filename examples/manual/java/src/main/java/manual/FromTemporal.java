@@ -69,7 +69,7 @@ class FromTemporal {
 
     static int debouncer(Context ctx, Void none) {
         var isDirty = new AtomicBoolean();
-        ctx.onSignal(CHANGED, unused -> isDirty.set(true));
+        ctx.onSignal(CHANGED, _ -> isDirty.set(true));
         ctx.sleep(Duration.ZERO); // The handler gets the signal of the start here.
         int syncs = 0;
         while (isDirty.getAndSet(false)) {

@@ -84,7 +84,7 @@ final class EngineProperties {
             }
             var children = children(source, name);
             if (!children.isEmpty()) {
-                return children.get(0).isNumericIndex(name.getNumberOfElements())
+                return children.getFirst().isNumericIndex(name.getNumberOfElements())
                         ? binder.bind(name, Bindable.listOf(String.class)).get()
                         : table(name);
             }
