@@ -189,8 +189,8 @@ func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
 		_ = pause(a.ctx, signalGrace) // A library has kept the deadline, and the host is about to as well.
 	}
 	if a.ctx.Err() == nil {
-		var exit *exec.ExitError
-		isOfSignal := errors.As(err, &exit) && slices.Contains(signalCodes, exit.ExitCode())
+		exit, hasExited := errors.AsType[*exec.ExitError](err)
+		isOfSignal := hasExited && slices.Contains(signalCodes, exit.ExitCode())
 		if !isOfSignal && !a.session.isClosing.Load() { // The engine discards an error only once its close has begun.
 			return false
 		}

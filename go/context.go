@@ -1,12 +1,11 @@
 package fusee
 
 import (
-	crand "crypto/rand"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
+	"uuid"
 
 	"fusee.invalid/fusee/internal/wire"
 )
@@ -172,10 +171,7 @@ func (c *Context) Random() float64 {
 // UUID returns a UUID of version 4, and the same one on replay.
 func (c *Context) UUID() string {
 	x := c.act()
-	var b [16]byte
-	_, _ = crand.Read(b[:]) // It never fails.
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	value := draw(&x.recorded.Uuid, fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]))
+	value := draw(&x.recorded.Uuid, uuid.NewV4().String())
 	x.give(&wire.UuidCommand{Value: value})
 	return value
 }

@@ -34,13 +34,11 @@ func TestParallelRunsLeaveNoGoroutine(t *testing.T) {
 	})))
 	var group sync.WaitGroup
 	for i := range 100 {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			if got, err := chain.Run(t.Context(), engine, fmt.Sprint(i), i); got != i+6 {
 				t.Error(i, got, err)
 			}
-		}()
+		})
 	}
 	group.Wait()
 	eventually(t, func() bool { return runtime.NumGoroutine() < before+10 })

@@ -1,3 +1,3 @@
 module fusee.invalid/fusee
 
-go 1.24
+go 1.27

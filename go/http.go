@@ -117,11 +117,10 @@ func (t *httpTransport) repeat(ctx context.Context, r request, consume func(io.R
 		if r.waits && isEndOfWait(err) {
 			return err
 		}
-		var failure *net.OpError
-		var certificate *tls.CertificateVerificationError
-		isUntrusted := errors.As(err, &certificate)
+		failure, isOfNetwork := errors.AsType[*net.OpError](err)
+		_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 		isRefused := status == http.StatusServiceUnavailable && !errors.Is(err, ErrEngineStopped) ||
-			isUntrusted || errors.As(err, &failure) && failure.Op == "dial"
+			isUntrusted || isOfNetwork && failure.Op == "dial"
 		mayHaveArrived = mayHaveArrived || !isRefused && r.method != "GET"
 		// The silence of a long wait would not show that the outage has ended.
 		failedAt, wait = cmp.Or(failedAt, time.Now()), "1s"
@@ -147,8 +146,7 @@ func (t *httpTransport) lacksSchedule(ctx context.Context, address string) bool 
 }
 
 func gaveUp(last error, mayHaveArrived bool) error {
-	var failed *url.Error
-	if errors.As(last, &failed) {
+	if failed, ok := errors.AsType[*url.Error](last); ok {
 		last = failed.Err // The URL may have a completion's token.
 	}
 	if mayHaveArrived { // The kind of the last error, such as NoQuorum, would deny that.

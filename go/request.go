@@ -152,8 +152,8 @@ func call[T any](ctx context.Context, c *Client, r request) (answer T, _ error) 
 
 // isEndOfWait reports whether an engine has answered that it has no outcome yet.
 func isEndOfWait(err error) bool {
-	var own *Error
-	return errors.As(err, &own) && own.Kind == ErrOutcomeUnknown && own.Cause == nil
+	own, ok := errors.AsType[*Error](err)
+	return ok && own.Kind == ErrOutcomeUnknown && own.Cause == nil
 }
 
 // do is like call, for an answer that says nothing.

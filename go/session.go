@@ -224,11 +224,9 @@ func (s *session) send(message any) { _ = s.host.Send(message) }
 
 // spawn starts a goroutine that close waits for.
 func (s *session) spawn(code func()) {
-	s.goroutines.Add(1)
-	go func() {
-		defer s.goroutines.Done()
+	s.goroutines.Go(func() {
 		code()
-	}()
+	})
 }
 
 func (s *session) close(drain string) error {

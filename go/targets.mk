@@ -9,13 +9,13 @@ GO_EXAMPLES := examples/go_shop/ examples/five_languages/go/ examples/manual/go/
 # This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
 GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) $(GO_EXAMPLES)
 
-demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.24 or later
-	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
+demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.27 or later
+	@command -v go > /dev/null || { echo "the Go shop needs Go 1.27 or later"; exit 1; }
 	@go -C examples/go_shop build -o ../../build/go_shop
 	@$(BIN)/python -m cluster.local.shop_demo go $(ARGS)
 
 # The linters compute while the tests mostly wait for their hosts.
-test-go: ## vet and test the Go SDK against the real host, with the written conformance scenarios; needs Go 1.26 and a C compiler
+test-go: ## vet and test the Go SDK against the real host, with the written conformance scenarios; needs Go 1.27 and a C compiler
 	@$(MAKE) --no-print-directory -j 2 go-vet go-race
 
 test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go SDK, and test fuseevet, the demo and the benchmark
@@ -44,7 +44,7 @@ go-race: $(DEV) $(GOTESTSUM)
 	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
 		(cd $$module && $(GO_TEST) -race -skip $(GO_SLOW_TESTS) ./...) || exit; done
 
-# fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
+# fuseevet starts no goroutine, so its tests need no race detector.
 go-checks: $(DEV) $(GOTESTSUM)
 	@cd go && $(GO_TEST) -race -run '^Example' . ./fuseetest
 	@cd go/internal/conformance && $(GO_TEST)
@@ -59,11 +59,11 @@ test-go-libraries: $(DEV) ## test how the SDK stores the values of real librarie
 	@$(call test_libraries,go)
 
 $(STATICCHECK):
-	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
+	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.27 or later"; exit 1; }
 	@echo "environment: staticcheck"
 	@GOBIN="$(CURDIR)/$(@D)" go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 
 $(GOTESTSUM):
-	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
+	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.27 or later"; exit 1; }
 	@echo "environment: gotestsum"
 	@GOBIN="$(CURDIR)/$(@D)" go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)

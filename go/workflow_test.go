@@ -290,6 +290,8 @@ func TestErrors(t *testing.T) {
 		var found *declined
 		equal(t, errors.As(err, &found) && !errors.Is(err, io.ErrClosedPipe), true)
 		equal(t, found.Code, 1<<63-1)
+		found, ok := errors.AsType[*declined](err)
+		equal(t, ok && found.Code == 1<<63-1, true)
 	})
 	t.Run("a copy matches what its original does", func(t *testing.T) {
 		original := errors.Join(&url.Error{Op: "Get", Err: syscall.ENOENT}, errors.New("sold out"))

@@ -1,6 +1,6 @@
 """Compare the Go SDK with Fusee in Python, and with the Go SDKs of Restate and Temporal.
 
-It needs Go 1.26. The first run installs the other engines. The exit code is 1 if a bound is missed.
+It needs Go 1.27. The first run installs the other engines. The exit code is 1 if a bound is missed.
 bench/METHOD.md has the method.
 """
 

@@ -35,7 +35,7 @@ def check_machine() -> None:
     """Name everything that this machine lacks. Raises `DemoFailed`."""
     require(sys.platform == "linux", "Linux")
     os.environ["PATH"] += ":/usr/sbin:/sbin"  # Only root has these by default.
-    needs = [] if shutil.which("go") else ["Go 1.24 or later"]
+    needs = [] if shutil.which("go") else ["Go 1.27 or later"]
     if missing := {package for program, package in PACKAGES.items() if not shutil.which(program)}:
         needs.append(f"more programs: apt install {' '.join(sorted(missing))}")
     if os.geteuid() != 0:

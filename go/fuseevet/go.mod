@@ -1,7 +1,5 @@
 module fusee.invalid/fusee/fuseevet
 
-go 1.26.0
+go 1.27
 
-require golang.org/x/tools v0.51.0
-
-require golang.org/x/sync v0.23.0 // indirect
+require golang.org/x/tools v0.54.0

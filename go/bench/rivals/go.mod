@@ -1,7 +1,7 @@
 // The other engines' SDKs have this module to themselves, so that only the benchmark downloads them.
 module fusee.invalid/fusee/bench/rivals
 
-go 1.26.0
+go 1.27
 
 require (
 	fusee.invalid/fusee/bench v0.0.0

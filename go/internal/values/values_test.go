@@ -87,11 +87,11 @@ func TestFormsOfValues(t *testing.T) {
 	for want, value := range map[string]any{
 		`{"a":[{"Cents":9223372036854775807,"Tags":[]}]}`: map[string][]*Line{"a": {shared}},
 		`{"Cents":9223372036854775807,"Tags":[]}`:         struct{ *Line }{shared},
-		`[{},"<&>",19.90]`:                                []any{map[string]any(nil), "<&>", json.Number("19.90")},
-		`{"N":7}`:                                         struct{ N big.Int }{*big.NewInt(7)},
-		`"\ud83d\ude00\\ud83d"`:                           json.RawMessage(`"\ud83d\ude00\\ud83d"`),
-		`""`:                                              []byte(nil),
-		`null`:                                            struct{}{},
+		`[{},"<&>",19.90]`:      []any{map[string]any(nil), "<&>", json.Number("19.90")},
+		`{"N":7}`:               struct{ N big.Int }{*big.NewInt(7)},
+		`"\ud83d\ude00\\ud83d"`: json.RawMessage(`"\ud83d\ude00\\ud83d"`),
+		`""`:                    []byte(nil),
+		`null`:                  struct{}{},
 	} {
 		if data, err := values.EncodeDynamic(nil, value, nil); string(data) != want {
 			t.Errorf("got %s and %v, want %s", data, err, want)
