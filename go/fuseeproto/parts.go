@@ -59,6 +59,9 @@ func findMessage(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case json.Marshaler, json.Unmarshaler, encoding.TextMarshaler:
 		return false
 	}
+	if _, streams := reflect.PointerTo(t).MethodByName("MarshalJSONTo"); streams {
+		return false
+	}
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		return findMessage(t.Elem(), seen)
@@ -77,8 +80,10 @@ type field struct {
 func fieldsOf(t reflect.Type, isWanted func(reflect.Type) bool) (fields []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
-		if tag := f.Tag.Get("json"); f.IsExported() && !f.Anonymous && tag != "-" && isWanted(f.Type) {
-			key, _, _ := strings.Cut(tag, ",")
+		tag := f.Tag.Get("json")
+		key, flags, _ := strings.Cut(tag, ",")
+		isEmbedded := f.Anonymous || key == "" && slices.Contains(strings.Split(flags, ","), "embed")
+		if f.IsExported() && !isEmbedded && tag != "-" && isWanted(f.Type) {
 			fields = append(fields, field{i, cmp.Or(key, f.Name)})
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+
+	"fusee.invalid/fusee/internal/wire"
 )
 
 // A Codec is a fusee.Codec. The nil Codec is [Standard], except that it writes nil slices and maps as empty ones.
@@ -48,11 +50,18 @@ func encodeCustom(c Codec, v reflect.Value, report Report) (json.RawMessage, err
 	if err := scan(data); err != nil {
 		return nil, err
 	}
-	restored, err := readBack(v.Type(), compact.Bytes(), c.Unmarshal)
+	data = compact.Bytes()
+	// encoding/json escapes these two within a message. A step's value skips that, but needs the same text.
+	if bytes.Contains(data, []byte("\u2028")) || bytes.Contains(data, []byte("\u2029")) {
+		if data, err = wire.Marshal(json.RawMessage(data)); err != nil {
+			return nil, err
+		}
+	}
+	restored, err := readBack(v.Type(), data, c.Unmarshal)
 	if err == nil && report != nil && verdictOf(v.Type()).mayLose {
 		err = reportLosses(c, v, restored, report)
 	}
-	return compact.Bytes(), err
+	return data, err
 }
 
 func decodeWith(c Codec, data []byte, target any) error {

@@ -68,7 +68,7 @@ func checkFields(t reflect.Type, object map[string]any, needsAll bool) error {
 	}
 	for i, f := range s.fields {
 		// A struct's MarshalJSON may add keys, also to a value whose optional fields are empty.
-		mayLack := f.isOptional && s.isOneWay || !needsAll && (f.isOptional || f.Type.Kind() == reflect.Pointer)
+		mayLack := f.key == "" || f.isOptional && s.isOneWay || !needsAll && (f.isOptional || f.Type.Kind() == reflect.Pointer)
 		if len(unknown) > 0 && !isPresent[i] && !mayLack {
 			return fmt.Errorf("the value lacks the key %q of %v, and has the unknown key %q; give a renamed field"+
 				" its old key as a tag, keep a removed field, or accept the loss with the field"+

@@ -33,7 +33,7 @@ type shape struct {
 
 type field struct {
 	reflect.StructField
-	key        string
+	key        string // It is empty for an embedded map or raw value, which takes all unknown keys.
 	isOptional bool
 	rank       int // Of the fields with one key, encoding/json takes the one with the lowest rank.
 }
@@ -42,9 +42,22 @@ var shapes, verdicts sync.Map // By reflect.Type: a *shape, and a *verdict.
 
 func implements[I any](t reflect.Type) bool { return t.Implements(reflect.TypeFor[I]()) }
 
+// writesItself and readsItself find the methods of encoding/json/v2 by their names, because a program
+// that is built with GOEXPERIMENT=nojsonv2 cannot import that package. The shape of json.Number, which
+// has those methods, is that of a string.
 func writesItself(t reflect.Type) bool {
-	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
+	_, streams := t.MethodByName("MarshalJSONTo")
+	return streams && t != numberPointer && t != numberPointer.Elem() || implements[json.Marshaler](t) ||
+		implements[encoding.TextMarshaler](t) || implements[encoding.TextAppender](t)
 }
+
+func readsItself(pointer reflect.Type) bool {
+	_, streams := pointer.MethodByName("UnmarshalJSONFrom")
+	return streams && pointer != numberPointer || implements[json.Unmarshaler](pointer) ||
+		implements[encoding.TextUnmarshaler](pointer)
+}
+
+var numberPointer = reflect.TypeFor[*json.Number]()
 
 // scalarShape is that of each predeclared boolean, number and string type.
 var scalarShape shape
@@ -57,7 +70,7 @@ func shapeOf(t reflect.Type) *shape {
 		return known.(*shape)
 	}
 	s, pointer := &shape{}, reflect.PointerTo(t)
-	reads := implements[json.Unmarshaler](pointer) || implements[encoding.TextUnmarshaler](pointer)
+	reads := readsItself(pointer)
 	s.readsItself, s.isOneWay = reads, reads != writesItself(pointer)
 	writes := writesItself(pointer)
 	s.writesItself = writes
@@ -132,11 +145,14 @@ func (s *shape) addFields(t reflect.Type, path []int, outer []reflect.Type) {
 		if inner.Kind() == reflect.Pointer && f.IsExported() {
 			inner = inner.Elem()
 		}
+		embeds := key == "" && f.IsExported() && slices.Contains(strings.Split(flags, ","), "embed")
 		switch {
 		case tag == "-" || f.Name == "_":
 			s.isLenient = s.isLenient || path == nil && f.Tag.Get("fusee") == "lenient"
-		case f.Anonymous && key == "" && inner.Kind() == reflect.Struct:
+		case (f.Anonymous && key == "" || embeds) && inner.Kind() == reflect.Struct:
 			s.addFields(inner, f.Index, append(outer, t))
+		case embeds && (inner.Kind() == reflect.Map || inner == reflect.TypeFor[json.RawMessage]()):
+			s.fields = append(s.fields, field{f, "", true, 2 * len(path)})
 		case !f.IsExported():
 			s.isHidden = s.isHidden || isData(f) && !(f.Anonymous && key != "")
 			s.inexact = fmt.Errorf("JSON would drop the unexported field %v.%s; export it, tag it `json:\"-\"`,"+
