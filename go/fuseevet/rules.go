@@ -101,9 +101,9 @@ func problemOfName(object types.Object) string {
 		if !strings.HasPrefix(object.Name(), "New") { // A generator is as repeatable as its seed.
 			return random
 		}
-	case "github.com/google/uuid":
+	case "uuid", "github.com/google/uuid":
 		switch object.Name() {
-		case "New", "NewString", "NewRandom", "NewUUID", "NewV6", "NewV7":
+		case "New", "NewString", "NewRandom", "NewUUID", "NewV4", "NewV6", "NewV7":
 			return random
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"uuid"
 
 	"fusee.invalid/fusee"
 	"shop/helpers"
@@ -48,6 +49,10 @@ func randomness(ctx *fusee.Context) {
 	_ = rand.N(5)     // want random numbers
 	_ = old.Int()     // want random numbers
 	_ = secure.Reader // want random numbers
+	_ = uuid.New()    // want random numbers
+	_ = uuid.NewV4()  // want random numbers
+	_ = uuid.NewV7()  // want random numbers
+	_ = uuid.MustParse(ctx.UUID())
 	var seeded *rand.Rand = rand.New(rand.NewPCG(1, uint64(ctx.Random()*1e9)))
 	_ = seeded.Int()
 }
