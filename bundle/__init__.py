@@ -2,7 +2,7 @@
 
 bin/fusee           the launcher, compiled from launcher.c
 libexec/python      the launcher for plain Python, outside bin/ so that it stays off the user's PATH
-libexec/python3.13  conda-forge's Python
+libexec/python3.15  conda-forge's Python
 libexec/ld.so       the loader for a machine without glibc
 lib/glibc/          the C library for such a machine
 lib/                Python's shared libraries, its standard library, Fusee and the dependencies

@@ -31,7 +31,8 @@ configuration or a time zone there."""
 _UNUSED = shutil.ignore_patterns(
     *("__pycache__", "*.orig", "site-packages", "config-*", "_sysconfigdata_*conda*"),
     *("ensurepip", "venv", "pydoc_data", "idlelib", "turtle*", "tkinter", "_tkinter.*"),
-    *("curses", "_curses*", "readline.*"),  # GNU Readline is under the GPL.
+    *("curses", "_curses*", "readline.*"),
+    "sampling",  # The profiler includes JavaScript libraries without their licences.
     *("test", "_test*", "_ctypes_test.*", "xx*", "_xx*"),
 )
 
@@ -153,7 +154,7 @@ class Environment:
         texts = [self.info(package) / "licenses"]
         if "GCC-exception" in record["license"]:
             # These packages have the exception, but not the licence that it is an exception to.
-            texts.append(self.info("readline") / "licenses/COPYING")
+            texts.append(self.info(f"ld_impl_{self.target.conda_platform}") / "licenses/COPYING3")
             texts += [self.prefix / file for file in record["files"] if "/licenses/" in file]
         return [path for path in texts if path.exists()]
 

@@ -21,7 +21,7 @@ _MANIFEST = """\
 [workspace]
 [package]
 name = "licenses"
-edition = "2021"
+edition = "2024"
 [lib]
 path = "lib.rs"
 [dependencies]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 OS = "linux"
-PYTHON = "3.13"
+PYTHON = "3.15"
 BUNDLED_GLIBC = "2.34"
 """The C library for machines without glibc. It is the first that needs no NSS module for /etc/hosts
 and DNS. conda-forge's build of 2.39 would need a processor with AVX2."""

@@ -58,7 +58,8 @@ def test_each_component_is_listed_with_its_licence(unpacked):
     assert {"python", "openssl", "ca-certificates", "libgcc", "libstdcxx", "libzlib"} <= listed
     for wheel in (path.name.partition("-")[0] for path in infos):
         assert {wheel, wheel.replace("_", "-")} & listed
-    assert "GENERAL PUBLIC LICENSE" in (unpacked / "licenses/libgcc/COPYING").read_text()
+    gpl = (unpacked / "licenses/libgcc/COPYING3").read_text()
+    assert re.search(r"GNU GENERAL PUBLIC LICENSE\s+Version 3", gpl)
     assert not list(unpacked.rglob("*readline*.so*"))
 
 
@@ -68,6 +69,7 @@ def test_each_component_is_listed_with_its_licence(unpacked):
         ("libuv-in-uvloop", "libuv project contributors", "Permission is hereby granted"),
         ("mimalloc-in-python", "Daan Leijen", "Permission is hereby granted"),
         ("mersenne-twister-in-python", "Matsumoto", "Redistributions in binary form"),
+        ("pyzstd-in-python", "Ma Lin", "Redistributions in binary form"),
         ("dtoa-in-python", "Lucent", "Permission to use"),
     ],
 )
