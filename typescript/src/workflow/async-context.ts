@@ -28,7 +28,10 @@ export const places = sharedInProcess("places", () => new AsyncLocalStorage<Plac
 /** Returns a copy of the present context. */
 export const capture = () => new AsyncResource("Fusee");
 
-/** Returns the fields in which Node keeps the values: one for each storage, or since Node 24 a map. */
+/**
+ * Returns the fields in which Node keeps the values: a map, or under `--no-async-context-frame` one
+ * field for each storage.
+ */
 function valueKeysOf(context: AsyncResource): symbol[] {
   return Object.getOwnPropertySymbols(context).filter(
     ({ description }) => description === "kResourceStore" || description === "context_frame",
@@ -42,13 +45,20 @@ function valueKeysOf(context: AsyncResource): symbol[] {
 const empty = capture();
 for (const key of valueKeysOf(empty)) Reflect.set(empty, key, undefined);
 
+/** `node:test` keeps the running test in a storage of its own. */
+function isNodeTest(value: unknown): boolean {
+  return value instanceof AsyncResource && "getCtx" in value;
+}
+
 /** Returns whether an `AsyncLocalStorage` of the application has a value in the present context. */
 export function hasValues(): boolean {
   const context = capture();
   return valueKeysOf(context).some((key) => {
     const field = Reflect.get(context, key);
     const values = key.description === "context_frame" ? [...(field?.values() ?? [])] : [field];
-    return values.some((value) => value !== undefined && value !== places.getStore());
+    return values.some(
+      (value) => value !== undefined && value !== places.getStore() && !isNodeTest(value),
+    );
   });
 }
 
