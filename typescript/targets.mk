@@ -6,17 +6,17 @@ SHOP := examples/typescript_shop
 AI_CHAT := examples/ai_chat
 NODE_WORKER := examples/five_languages/typescript
 
-demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 20 or later
+demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 26 or later
 	@$(BIN)/python -m cluster.local.shop_demo typescript $(ARGS)
 
-demo-ai-chat: $(DEV) $(AI_CHAT)/dist/server.js ## serve a chat on the AI SDK whose page goes on after you kill the server; needs Node 20 or later
+demo-ai-chat: $(DEV) $(AI_CHAT)/dist/server.js ## serve a chat on the AI SDK whose page goes on after you kill the server; needs Node 26 or later
 	@cd $(AI_CHAT) && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" node dist/server.js
 
 test-ai-chat: $(DEV) $(AI_CHAT)/dist/server.js ## kill that chat's server under a real Chromium
 	@cd $(AI_CHAT) && ../../typescript/node_modules/.bin/biome check .
 	@$(BIN)/python -m pytest -q tests/examples/ai_chat_checks.py
 
-test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
+test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 26 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
 	@cd examples/manual/typescript && ../../../typescript/node_modules/.bin/biome check .
@@ -43,7 +43,7 @@ typescript-clean:
 	rm -rf $(SHOP)/node_modules $(SHOP)/dist $(NODE_WORKER)/node_modules $(NODE_WORKER)/dist $(AI_CHAT)/node_modules $(AI_CHAT)/dist
 
 $(NODE_MODULES): typescript/package-lock.json
-	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }
+	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 26 or later, with npm"; exit 1; }
 	@echo "environment: typescript/node_modules"
 	@cd typescript && npm ci --loglevel=error
 

@@ -21,13 +21,6 @@ async function post(url, document) {
   return JSON.parse(body);
 }
 
-// The SDK needs this function, which Node has from version 22 on.
-Promise.withResolvers ??= () => {
-  const parts = {};
-  parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }));
-  return parts;
-};
-
 async function untilReady(attempt) {
   for (let left = START_ATTEMPTS; ; left--) {
     try {

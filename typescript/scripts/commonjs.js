@@ -3,13 +3,16 @@
  *
  * Neither build can wrap the other: Jest cannot load an ES module by default, and a bundle in the
  * ES format cannot `require` the modules of Node.
+ *
+ * `tsc` is TypeScript 7, which package.json installs as `@typescript/native`. The name `typescript`
+ * is version 6, because this script and TypeDoc use a compiler API that version 7 lacks.
  */
 
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import ts from "typescript";
 
-const compilerOptions = { module: ts.ModuleKind.Node16, target: ts.ScriptTarget.ES2023 };
+const compilerOptions = { module: ts.ModuleKind.Node16, target: ts.ScriptTarget.ES2025 };
 const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
 
 /** Replaces `import.meta.url`, and refuses what else CommonJS lacks. */

@@ -85,6 +85,7 @@ function parserOf(value: object, name: string, json: string): string {
   const parsers: Record<string, (text: string) => object> = {
     [`${name}.fromISO(stored)`]: (text) => valueClass.fromISO(text),
     [`new ${name}(stored)`]: (text) => new valueClass(text),
+    [`${name}.from(stored)`]: (text) => valueClass.from(text),
   };
   for (const [code, parse] of Object.entries(parsers)) {
     // The other text comes first, because the value may be the present time.

@@ -1,4 +1,4 @@
-/** A promise that its holder settles. Node 20 lacks `Promise.withResolvers`. */
+/** A promise that its holder settles. */
 
 export interface Deferred<T> {
   promise: Promise<T>;
@@ -15,13 +15,13 @@ export function leaveUnhandled(promise: Promise<unknown>): void {
 
 /** Returns a new deferred promise. Its rejection does not end the process if nobody awaits it. */
 export function deferred<T>(): Deferred<T> {
-  const parts = {} as Deferred<T>;
-  parts.promise = new Promise<T>((resolve, reject) => {
-    parts.resolve = resolve;
-    parts.reject = (error) => {
-      if (!unhandled.has(parts.promise)) parts.promise.catch(() => {});
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  return {
+    promise,
+    resolve,
+    reject(error) {
+      if (!unhandled.has(promise)) promise.catch(() => {});
       reject(error);
-    };
-  });
-  return parts;
+    },
+  };
 }

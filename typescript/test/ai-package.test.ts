@@ -1,4 +1,4 @@
-/** The package without `ai`, and with version 6 of it, which npm chooses on Node 20. */
+/** The package without `ai`, and with version 6 of it. */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -74,10 +74,7 @@ for (const [version, packages] of Object.entries(VERSIONS)) {
     const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--types", "node"];
     await node(TSC, ...options, "a.mts", "a.cts");
     assert.equal(await node("a.mjs"), "function\n");
-    // Version 7 is an ES module, which older releases of Node cannot require.
-    if (version === "6" || process.features.require_module) {
-      assert.equal(await node("a.cjs"), "function\n");
-    }
+    assert.equal(await node("a.cjs"), "function\n");
   });
 }
 

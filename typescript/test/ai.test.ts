@@ -104,12 +104,14 @@ test("values of tools and metadata of answers are the same live and on replay", 
   class City {
     constructor(readonly name: string) {}
   }
+  const toModelOutput = () => ({ type: "text", value: "done" }) as const;
   const odd = {
-    values: ai.tool({ inputSchema, execute: () => value }),
+    // Version 6 passes the model's copy to `structuredClone`, which refuses a URL.
+    values: ai.tool({ inputSchema, execute: () => value, toModelOutput }),
     typed: ai.tool({
       inputSchema: z.object({ city: z.string().transform((name) => new City(name)) }),
       execute: ({ city }) => city instanceof City,
-      toModelOutput: () => ({ type: "text", value: "done" }),
+      toModelOutput,
     }),
     ...tools,
   };

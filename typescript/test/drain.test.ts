@@ -10,7 +10,7 @@ import { freePort, temporaryDirectory, until } from "./support.js";
 test("a refused call and a signalled child process are not recorded", async (t) => {
   let [isFirst, isCalling, hasDied] = [true, false, false];
   const call = async () => {
-    for (isCalling = true; isFirst; ) {
+    for (isCalling = true; isFirst;) {
       await engine.count().catch((cause) => Promise.reject(new Error("no count", { cause })));
     }
     return "counted";

@@ -52,7 +52,7 @@ test("close-with-grace closes the engine and Fastify", async (t) => {
 test("NestJS injects a service into a step, and drains it before the service closes", async (t) => {
   const options = "--strict --skipLibCheck --target es2023 --module nodenext --types node";
   const decorators = ["--experimentalDecorators", "--emitDecoratorMetadata"];
-  await project.node(TSC, ...options.split(" "), ...decorators, "nest/main.ts");
+  await project.node(TSC, "--ignoreConfig", ...options.split(" "), ...decorators, "nest/main.ts");
   const { program, get, stop } = await serve(t, "nest", "main.js");
   assert.equal(await get("/orders/o-1"), "200 ");
   await program.line("charging");

@@ -10,7 +10,9 @@ import { ROOT } from "./support.js";
 
 const execute = promisify(execFile);
 const SDK = fileURLToPath(new URL("typescript", ROOT));
-export const TSC = join(SDK, "node_modules/typescript/bin/tsc");
+export const TSC = join(SDK, "node_modules/@typescript/native/bin/tsc");
+/** Applications on TypeScript 5 can use the package too, also with the module resolution `node10`. */
+export const TSC_5 = join(SDK, "node_modules/typescript-5/bin/tsc");
 
 export class Project {
   readonly dir: string;

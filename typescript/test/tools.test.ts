@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
-import { Project, TSC } from "./packed.js";
+import { Project, TSC, TSC_5 } from "./packed.js";
 import { Program, ROOT } from "./support.js";
 
 const project = await Project.create("runners");
@@ -33,8 +33,8 @@ test("require loads no ES module, and its steps run in threads and in an importe
       }));
     });`,
   );
-  const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
-  assert.equal(await project.node(...flags, "both.js"), `[]\n${"[ 9, false ] true\n".repeat(2)}`);
+  const output = await project.node("--no-require-module", "both.js");
+  assert.equal(output, `[]\n${"[ 9, false ] true\n".repeat(2)}`);
 });
 
 test("the types are the same for import and require, under each module resolution", async () => {
@@ -52,14 +52,14 @@ test("the types are the same for import and require, under each module resolutio
     workflow("job", (ctx) => nap(ctx));
     export const engine: Engine = await open();`,
   );
-  for (const [module, resolution, file] of [
-    ["commonjs", "node10", "library.ts"],
-    ["node16", "node16", "main.mts"],
-    ["preserve", "bundler", "main.mts"],
+  for (const [compiler, module, resolution, file] of [
+    [[TSC_5], "commonjs", "node10", "library.ts"],
+    [[TSC, "--ignoreConfig"], "node16", "node16", "main.mts"],
+    [[TSC, "--ignoreConfig"], "preserve", "bundler", "main.mts"],
   ] as const) {
     const options = `--strict --noEmit --skipLibCheck --target es2022 --lib es2022 --types node`;
     const modules = ["--module", module, "--moduleResolution", resolution];
-    await project.node(TSC, ...options.split(" "), ...modules, `types/${file}`);
+    await project.node(...compiler, ...options.split(" "), ...modules, `types/${file}`);
   }
 });
 
@@ -72,6 +72,7 @@ test("the manual's ESLint configuration finds mistakes, and accepts the correct 
     ['if (ctx.step("a", () => false)) return 1;', /Expected non-Promise/],
     ['[1].forEach(async () => { await ctx.step("a", () => 1); });', /Promise returned/],
     ["return Date.now();", /ctx.now/],
+    ["return Temporal.Now.instant().toString();", /ctx.now/],
     ["await ctx.step(String(new Date()), () => 1);", /ctx.now/],
     ["return [1].map(() => Math.random());", /ctx.random/],
     ["return crypto.randomUUID();", /ctx.uuid/],

@@ -12,11 +12,11 @@ import {
   W3CBaggagePropagator,
   W3CTraceContextPropagator,
 } from "@opentelemetry/core";
-import { BasicTracerProvider, type ReadableSpan } from "@opentelemetry/sdk-trace-base";
+import { type ReadableSpan, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Client, Engine, StepWorker, step, workflow } from "fusee";
 import { freePort } from "./support.js";
 
-trace.setGlobalTracerProvider(new BasicTracerProvider());
+trace.setGlobalTracerProvider(new TracerProvider());
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 const propagators = [new W3CTraceContextPropagator(), new W3CBaggagePropagator()];
 propagation.setGlobalPropagator(new CompositePropagator({ propagators }));

@@ -181,4 +181,5 @@ test("the suggested converter calls only a parser that restores the value", () =
 
   assert.throws(() => encode(new Moment()), /\(stored\) => \/\* parse stored \*\//);
   assert.throws(() => encode(new DateTime()), /\(stored\) => DateTime\.fromISO\(stored\)/);
+  assert.throws(() => encode(Temporal.Now.instant()), /=> Temporal\.Instant\.from\(stored\)/);
 });

@@ -22,6 +22,13 @@ def tree(tmp_path):
         path.unlink()
     # The examples in today's doc comments may use names that the release's prelude does not import.
     plant(sdk / "test/extract-manual.js", "examples += `", "void `")
+    # The release's tests pass options that only TypeScript 5 has, and use OpenTelemetry 2's names.
+    plant(sdk / "test/packed.ts", "node_modules/typescript/", "node_modules/typescript-5/")
+    plant(sdk / "test/tracing.test.ts", "/sdk-trace-base", "/sdk-trace")
+    plant(sdk / "test/tracing.test.ts", "{ Basic", "{ TracerProvider as Basic")
+    # Even without Fusee, AI SDK 6 cannot give a model a URL, which `structuredClone` refuses.
+    described = 'execute: () => value, toModelOutput: () => ({ type: "text", value: "done" }) }'
+    plant(sdk / "test/ai.test.ts", "execute: () => value }", described)
     for modules in ("node_modules", "tools/runners/node_modules"):
         (sdk / modules).symlink_to(ROOT / "typescript" / modules)
     return tree
@@ -31,9 +38,9 @@ def run_tests(tree, files):
     sdk = tree.root / "typescript"
     output_of(sdk, "npm", "run", "--silent", "pretest")
     names = (re.sub(r"[\\^$.*+?()[\]{}|/]", r"\\\g<0>", one.test) for one in tree.excluded_tests)
-    others = f"--test-name-pattern=^(?!({'|'.join(names)})$)"  # Node 20 has no option to skip.
+    skipped = [f"--test-skip-pattern=^{name}$" for name in names]
     options = "--test", "--test-reporter=spec", "--test-timeout=900000", "--test-concurrency=3"
-    return tree.run("typescript", "node", *options, others, *sdk.glob(f"build/test/{files}"))
+    return tree.run("typescript", "node", *options, *skipped, *sdk.glob(f"build/test/{files}"))
 
 
 def test_the_released_tests_pass(tree):

@@ -7,7 +7,7 @@ import { join } from "node:path";
 /** The files with a container's quota and its period, for control groups of version 2 and 1. */
 const QUOTA_FILES = [["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]];
 
-/** Returns the number of CPUs, or the container's quota if that is less. Node 20 ignores quotas. */
+/** Returns the number of CPUs, or the container's quota if that is less. */
 export function usableCpus(cgroup = "/sys/fs/cgroup"): number {
   const cpus = availableParallelism();
   for (const names of QUOTA_FILES) {
