@@ -447,7 +447,7 @@ test-bundle-arm: $(DEV) $(ARM_TOOLS) bundle ## test the bundle for Arm under qem
 
 release: ## build every package into dist with checksums, and run each quickstart from them; publishes nothing
 	@changes=$$(git status --short) && test -z "$$changes" || { echo "$$changes"; echo "a release must equal a commit: commit or remove these changes"; exit 1; }
-	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) $(BUNDLE_TOOLS) $(ARM_TOOLS) .venv-conda-helm-3.19.0/bin/helm bundle docs docs-typescript docs-go docs-java docs-rust
+	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) $(BUNDLE_TOOLS) $(ARM_TOOLS) .venv-conda-helm-4.2.0/bin/helm bundle docs docs-typescript docs-go docs-java docs-rust
 	@$(BIN)/python -m bundle.release
 	@$(BIN)/python -m pytest -q $(BUNDLE_CHECKS) tests/bundle/release_checks.py
 	@$(CHECK_ARM)

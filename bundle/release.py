@@ -30,7 +30,7 @@ COLLECTION = f"{NAMES.galaxy}-cluster-{__version__}.tar.gz"
 CHART = f"helm/{NAMES.chart}-{__version__}.tgz"
 MANUAL = f"fusee-manual-{__version__}.tar.gz"
 SDKS = ("typescript", "go", "java", "rust")
-HELM = ROOT / ".venv-conda-helm-3.19.0/bin/helm"
+HELM = ROOT / ".venv-conda-helm-4.2.0/bin/helm"
 PATTERNS = (
     *(WHEEL, PLATFORM_WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL),
     *(npm.SDK_FILE, *map(npm.platform_file, TARGETS)),
