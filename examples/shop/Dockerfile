@@ -1,5 +1,5 @@
 # From the repository's root: make wheels && docker build -f examples/shop/Dockerfile -t shop dist/wheels
-FROM python:3.13-slim
+FROM python:3.15-slim
 COPY *.whl /wheels/
 RUN pip install --no-cache-dir "$(ls /wheels/fusee-*.whl)[server,web,backup]" /wheels/fusee_example_shop-*.whl \
     && useradd --uid 10001 --user-group fusee \

@@ -1,7 +1,7 @@
 # From the repository's root:
 #   make bundle examples/typescript_shop/dist/main.js
 #   docker build -f examples/typescript_shop/Dockerfile -t typescript-shop:1 .
-FROM node:22-slim
+FROM node:26-slim
 COPY dist/fusee /opt/fusee
 # The shop links to the SDK in the clone, so both keep their places.
 COPY typescript/package.json /app/typescript/package.json
