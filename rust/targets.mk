@@ -10,15 +10,15 @@ RUST_CHECK := $(RUST_HOST) $(BIN)/python -m conformance check
 RUST_INTERPRETER := rust/target/debug/examples/conformance
 RUST_FEATURES := --features native-tls,opentelemetry
 
-demo-rust: $(CLUSTER) rust-examples ## kill an axum shop and its host under load, alone and in a group; needs Rust 1.95 or later
+demo-rust: $(CLUSTER) rust-examples ## kill an axum shop and its host under load, alone and in a group; needs Rust 1.100 or later
 	@$(BIN)/python -m cluster.local.shop_demo rust $(ARGS)
 
 rust-examples:
-	@command -v cargo > /dev/null || { echo "the examples in Rust need Rust 1.95 or later"; exit 1; }
+	@command -v cargo > /dev/null || { echo "the examples in Rust need Rust 1.100 or later"; exit 1; }
 	@echo "building the examples in Rust"
 	@cargo build $(EXAMPLES_CARGO)
 
-test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.95
+test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.100
 	@$(IN_RUST) cargo fmt --check
 	@$(IN_RUST) cargo test -q --locked --no-run
 	@$(MAKE) --no-print-directory -j 3 rust-tests rust-conformance rust-lint rust-manual

@@ -1,6 +1,6 @@
 """Compare the Rust SDK with Fusee in Python, and with the Rust SDKs of Restate and Temporal.
 
-It needs Rust 1.95. The first run installs the other engines and compiles their SDKs, which takes
+It needs Rust 1.100. The first run installs the other engines and compiles their SDKs, which takes
 many minutes. The exit code is 1 if a bound is missed. bench/METHOD.md has the method.
 """
 

@@ -213,7 +213,8 @@ pub(crate) fn has_ordinary_numbers(json: &Json) -> bool {
     let pairs = text.iter().zip(text.get(1..).unwrap_or_default());
     let has_exponent =
         pairs.fold(false, |has, (one, next)| has | (one.is_ascii_digit() & (next | 0x20 == b'e')));
-    if !has_exponent && !text.chunks_exact(DIGITS_MAX / 2).any(|chunk| chunk.iter().all(u8::is_ascii_digit)) {
+    let (chunks, _) = text.as_chunks::<{ DIGITS_MAX / 2 }>();
+    if !has_exponent && !chunks.iter().any(|chunk| chunk.iter().all(u8::is_ascii_digit)) {
         return true;
     }
     let (mut digits, mut limit, mut is_quoted, mut bytes) = (0, DIGITS_MAX, false, json.0.bytes());

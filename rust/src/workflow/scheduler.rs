@@ -243,7 +243,7 @@ impl Execution {
                 Ok(Poll::Pending) => break,
             }
         }
-        let code = Some(code).filter(|_| outcome.is_none());
+        let code = outcome.is_none().then_some(code);
         self.state().polls.end();
         self.begin_wanted(id); // A future can outlive its task.
 
