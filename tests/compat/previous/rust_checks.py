@@ -1,11 +1,13 @@
 """The previous release's tests of the Rust SDK pass on the present SDK and host."""
 
+import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.compat.previous.mixed_tree import MixedTree
 from tests.compat.trees import CARGO_TARGET, plant
+from tests.support.release import ROOT
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(3600)]
 PRODUCT = ("rust/Cargo.toml", "rust/Cargo.lock", "rust/lints", "rust/src")
@@ -14,6 +16,7 @@ PRODUCT = ("rust/Cargo.toml", "rust/Cargo.lock", "rust/lints", "rust/src")
 @pytest.fixture
 def tree(tmp_path):
     tree = MixedTree(tmp_path, "rust", *PRODUCT)
+    shutil.copy(ROOT / "rust/build.rs", tree.root / "rust")  # One test needs an ELF build ID.
     for path in tree.excluded_files:
         path.write_text("")  # Another file declares the module.
     return tree
