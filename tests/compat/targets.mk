@@ -1,9 +1,9 @@
 # The targets that compare this tree with the releases. The root Makefile includes this file.
 
 ##@ Comparisons with the releases
-APIDIFF_VERSION := v0.0.0-20261121134650-e1094eeca1b5
+APIDIFF_VERSION := v0.0.0-20261211212107-2c960c75c82f
 APIDIFF := build/apidiff-$(APIDIFF_VERSION)/apidiff
-JAPICMP_VERSION := 0.27.0
+JAPICMP_VERSION := 1.1.0
 JAPICMP := build/japicmp-$(JAPICMP_VERSION)/japicmp-$(JAPICMP_VERSION).jar
 # Each version of this tool reads the documentation that only a few versions of Rust write.
 SEMVER_CHECKS_VERSION := 0.51.0
