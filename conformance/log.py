@@ -53,7 +53,7 @@ class Log:
 
         try:
             batches = read_directory(self.directory, scan)
-        except (AcknowledgedDataLost, MemberBarred):
+        except AcknowledgedDataLost, MemberBarred:
             return []  # The engine has written past the place that the scan took for the end.
         new = [
             Entry(batch, shard, group)

@@ -26,7 +26,7 @@ def commit() -> str:
     try:
         command = ["git", "-C", str(root), "describe", "--always", "--dirty=+", "--exclude=*"]
         found = subprocess.run(command, capture_output=True, text=True, check=False, timeout=10)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return "unknown"
     return found.stdout.strip() or "unknown"
 

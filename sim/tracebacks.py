@@ -21,7 +21,7 @@ _LOCATION = re.compile(r'^  File "(.*)", line \d+,', re.MULTILINE)
 
 
 @contextmanager
-def portable_tracebacks() -> Generator[None, None, None]:
+def portable_tracebacks() -> Generator[None]:
     """Record each frame with its bare file name and no line number, during the block."""
     real = encode._traceback_of
 

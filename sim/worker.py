@@ -41,7 +41,7 @@ def run_seed(level: Any, seed: int, options: Any) -> Any:
 
     try:
         outcome = level.run_seed(seed, options)
-    except (KeyboardInterrupt, SystemExit, UnsupportedPython):
+    except KeyboardInterrupt, SystemExit, UnsupportedPython:
         raise
     except BaseException as error:
         lines = "".join(format_exception(error)).splitlines()

@@ -35,7 +35,7 @@ RunTrial = Callable[[Contender, float, int, float], Trial]
 """Takes the engine, the window, the round's number and a timeout. Raises `BenchmarkError`."""
 
 
-def rotated(items: Sequence[T], round_number: int, rounds: int) -> list[T]:
+def rotated[T](items: Sequence[T], round_number: int, rounds: int) -> list[T]:
     """Return the order of a round. The starting points are spread evenly over the items."""
     shift = round_number * max(len(items), rounds) // rounds % max(1, len(items))
     return [*items[shift:], *items[:shift]]

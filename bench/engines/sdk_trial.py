@@ -104,7 +104,7 @@ class Memory:
 
 
 @asynccontextmanager
-async def running(program: Sequence[str], **settings: object) -> AsyncGenerator[Program, None]:
+async def running(program: Sequence[str], **settings: object) -> AsyncGenerator[Program]:
     """Run a driver's program."""
     pipe, given = asyncio.subprocess.PIPE, json.dumps(settings, default=str)
     process = await asyncio.create_subprocess_exec(
@@ -159,7 +159,7 @@ async def _python(servers: Servers) -> RunBurst:
 @asynccontextmanager
 async def _start_engine(
     driver: str, servers: Servers, reported: dict[str, str]
-) -> AsyncGenerator[dict[str, object], None]:
+) -> AsyncGenerator[dict[str, object]]:
     """Start an engine's server, and yield its program's settings. Add its own to `reported`."""
     match driver:
         case "dbos":

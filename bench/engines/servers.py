@@ -60,7 +60,7 @@ class Servers:
         return [process.pid for process, _, _ in self._started]
 
     @contextmanager
-    def outage(self) -> Generator[None, None, None]:
+    def outage(self) -> Generator[None]:
         """End all servers, and start them again on the same data after the block."""
         self.close()
         ended, self._started = self._started, []

@@ -73,5 +73,5 @@ def disk_flushes(directory: Path) -> int:
         block = block.parent
     try:
         return int((block / "stat").read_text().split()[15])
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return 0

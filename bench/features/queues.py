@@ -19,7 +19,7 @@ from contextlib import ExitStack, closing
 from multiprocessing import get_context
 from pathlib import Path
 from time import perf_counter, process_time
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from bench.features.queue_worker import BACKLOG, OTHER, job, served
 from bench.harness import filled, paired
@@ -35,7 +35,6 @@ from fusee.store.location import FILE
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sequence
 
-T = TypeVar("T")
 Pair = tuple[float, float]
 
 RUNS, RUNS_QUICK = 1_000_000, 2_000
@@ -141,12 +140,12 @@ async def one_customer(directory: Path, runs: int) -> Pair:
         return grown_bytes, served.index("another")
 
 
-def _run(work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
+def _run[T](work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
     logging.getLogger("fusee").setLevel(logging.ERROR)
     return asyncio.run(work(*args))
 
 
-def apart(work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
+def apart[T](work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
     """Return the result of some work in a new process."""
     with ProcessPoolExecutor(1, get_context("spawn")) as process:
         return process.submit(_run, work, *args).result()

@@ -56,7 +56,7 @@ async def tell(line: str, directory: Path) -> int:
     writer.write(line.encode() + b"\n")
     try:
         said = (await reader.readuntil(END)).removesuffix(END)
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         print("the connection closed before the reply; the command may have run", file=sys.stderr)
         return 1
     finally:
@@ -116,7 +116,7 @@ def main() -> int:
         return asyncio.run(tell(" ".join(given.verb), directory))
     try:
         asyncio.run(up(fresh_directory(directory, ours=given.dir is None), given))
-    except (KeyboardInterrupt, asyncio.CancelledError):
+    except KeyboardInterrupt, asyncio.CancelledError:
         return 0
     except (DemoBroken, NotReady, NoNamespaces) as error:
         print(error, file=sys.stderr)

@@ -151,7 +151,7 @@ def run_demo(place: Path | None, demo: Callable[[Path], Coroutine[None, None, in
     """Run a demo in a fresh directory, say why it has stopped early, and return the exit code."""
     try:
         return asyncio.run(demo(fresh_directory(place or OWN_PLACE, ours=place is None)))
-    except (KeyboardInterrupt, asyncio.CancelledError):
+    except KeyboardInterrupt, asyncio.CancelledError:
         print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
         return 130
     except TimeoutError:

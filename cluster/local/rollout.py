@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from cluster.local.releases import BAD, FIRST, GOOD, IN_STOCK
 from examples.checkout.__main__ import DemoBroken
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from cluster.local.group import Group, Standings
     from fusee.base.deploy_verdict import DeployVerdict
 
-R = TypeVar("R")
 PREORDERS = [f"preorder-{number:02}" for number in range(1, 26)]
 CALL_S = 30.0
 
@@ -88,7 +87,7 @@ async def _restart(group: Group, name: str, build: str) -> DeployVerdict:
     return verdicts[0]
 
 
-async def call(group: Group, request: Request[R]) -> R:
+async def call[R](group: Group, request: Request[R]) -> R:
     """Send a request to the primary, as the `fusee` command does."""
     address = join_address(*group[await group.primary()].place.listens)
     reply = await ask(address, RunsRequest(encode_message(SendCall(request))), None, CALL_S)

@@ -186,7 +186,7 @@ def main() -> int:
     try:
         directory = given or Path(__file__).with_name("run")
         return asyncio.run(run(fresh_directory(directory, ours=given is None)))
-    except (KeyboardInterrupt, asyncio.CancelledError):
+    except KeyboardInterrupt, asyncio.CancelledError:
         print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
         return 130
     except TimeoutError:

@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 
 
 @asynccontextmanager
-async def child(module: str, *args: str, payments: str = "") -> AsyncGenerator[Process, None]:
+async def child(module: str, *args: str, payments: str = "") -> AsyncGenerator[Process]:
     """Run a module of this package as a child process, and kill it when the block ends."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,

@@ -7,7 +7,7 @@ errors. The traits of a request say whether it also works without the key (EN-6)
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.record.encryption.cipher import Cipher
 
-R = TypeVar("R")
 
 KEY_NEEDED = (
     "this call sends or returns user data, which is encrypted here, and the caller has no key;"
@@ -55,7 +54,7 @@ def needs_key(request: Request[Any]) -> bool:
     return any(getattr(request, name) for name in _data_fields_of(type(request)))
 
 
-def without_key(request: Request[R]) -> Request[R]:
+def without_key[R](request: Request[R]) -> Request[R]:
     """Return a request in the form that needs no key, or raise `KeyMissing`."""
     if needs_key(request):
         raise KeyMissing(KEY_NEEDED)

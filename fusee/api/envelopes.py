@@ -110,7 +110,7 @@ def unread(data: bytes | bytearray, error: BadCall) -> Call | Answer | None:
     """
     try:
         found = _decode_numbered(data)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
     envelope = Unread(str(error))
     if isinstance(found, _AnswerHeader):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 from msgspec import Raw
@@ -16,7 +16,6 @@ from fusee.record.codec.js_tags import for_python
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 
 _JS_KEY = "$js"
 TAG_KEYS = (KEY, _JS_KEY)
@@ -38,7 +37,7 @@ def plain_if_tagged(data: bytes) -> bytes:
     return data
 
 
-def read_or_untag(read: Callable[[bytes], T], data: bytes) -> T:
+def read_or_untag[T](read: Callable[[bytes], T], data: bytes) -> T:
     """Read a payload. If its type refuses TypeScript's tags, read their plain forms instead.
 
     The tags come first, because Python code that takes a dict may be reading them itself.

@@ -18,7 +18,6 @@ from typing import (
     Annotated,
     Any,
     ClassVar,
-    Generic,
     Literal,
     Protocol,
     Self,
@@ -154,7 +153,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
     """The `bytes` fields that hold no user data, if the request can do without the key."""
 
 
-class Request(CallStruct, Generic[R], frozen=True):
+class Request[R](CallStruct, frozen=True):
     """A call whose result is of the type `R`. A subclass must have a tag and `traits`."""
 
     traits: ClassVar[Traits]
@@ -299,7 +298,7 @@ FROM_SDK: ContextVar[bool] = ContextVar("fusee_from_sdk", default=False)
 """Whether an SDK has made the present call of the HTTP API."""
 
 
-def with_source(request: Request[R]) -> Request[R]:
+def with_source[R](request: Request[R]) -> Request[R]:
     """Mark a request of the command line, the UI or the HTTP API as external, unless an SDK's.
 
     The mark needs no format level, because an older release only omits the check (CA-12).
@@ -1112,7 +1111,7 @@ class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
     def changes(self) -> bool:
         return not self.is_dry_run
 
-    def into(self, new_id: str) -> "ForkRequest":
+    def into(self, new_id: str) -> ForkRequest:
         """Return the same reset to a new ID."""
         options = asdict(self)
         source = options.pop("workflow_id"), options.pop("ordinal")

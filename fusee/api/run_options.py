@@ -176,7 +176,7 @@ def checked_headers(data: bytes) -> bytes:
     """Return encoded headers if they are valid. Raises `ValueError` or `PayloadTooLarge`."""
     try:
         return encode_headers(decode_headers(data))
-    except (msgspec.MsgspecError, UnicodeError):
+    except msgspec.MsgspecError, UnicodeError:
         raise ValueError("the headers of a start must be a JSON object of strings") from None
 
 

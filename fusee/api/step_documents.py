@@ -61,7 +61,7 @@ class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True
     traceback: str | None = None
     non_retryable: bool | None = None
     retry_after: Annotated[float, Meta(ge=0, le=LATEST_US / 1e6)] | str | None = None
-    cause: "StepFailure | None" = None
+    cause: StepFailure | None = None
     exception: Raw = ABSENT
     """From a step worker in Python: the exception as Fusee records it."""
 

@@ -164,7 +164,7 @@ class Archive:
 
     def read_log(
         self, first_segment: int, last_segment: int, after: Position, end: Position
-    ) -> Generator[tuple[int, list[Batch]], None, None]:
+    ) -> Generator[tuple[int, list[Batch]]]:
         """Yield the batches from `after` to `end`, by segment and with its number (AR-7).
 
         A damaged segment raises `ArchiveDamaged` only when the iteration reaches it.
@@ -188,7 +188,7 @@ class Archive:
         """Return the highest number among the stored segments, or 0. This lists them all."""
         return max(self.segment_numbers(0), default=0)
 
-    def segment_numbers(self, after: int) -> Generator[int, None, None]:
+    def segment_numbers(self, after: int) -> Generator[int]:
         """Yield the numbers of the stored segments that follow number `after`, in any order."""
         for page in self.objects.keys(f"{self._prefix}/log", self._segment_key(after)):
             yield from (number for number in map(_number_in, page) if number and number > after)
@@ -226,7 +226,7 @@ class Archive:
         unlisted = (number for number in range(base.chunk_count) if number not in numbers)
         return all(self.objects.get(self._chunk_key(base.name, n)) is not None for n in unlisted)
 
-    def read_chunks(self, base: Base) -> Generator[bytes, None, None]:
+    def read_chunks(self, base: Base) -> Generator[bytes]:
         """Yield the chunks of a base in order."""
         keys = (self._chunk_key(base.name, number) for number in range(base.chunk_count))
         for _, body in self._prefetched(keys):
@@ -276,7 +276,7 @@ class Archive:
             raise self._damaged(key, "is truncated or altered: it does not match its checksum")
         return body
 
-    def _prefetched(self, keys: Iterable[str]) -> Generator[tuple[str, memoryview], None, None]:
+    def _prefetched(self, keys: Iterable[str]) -> Generator[tuple[str, memoryview]]:
         """Yield each key with its object's body, while the next objects are being downloaded."""
         window: deque[tuple[str, Future[memoryview]]] = deque()
         with ThreadPoolExecutor(PREFETCHED_MAX, "fusee-download") as pool:

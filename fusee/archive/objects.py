@@ -60,7 +60,7 @@ def open_objects(address: StoreAddress, *, for_writing: bool = False) -> Objects
 
 
 @contextmanager
-def _translated(operation: str, name: str) -> Generator[None, None, None]:
+def _translated(operation: str, name: str) -> Generator[None]:
     """Turn the errors of obstore and of the file system into `ArchiveUnavailable`."""
     from obstore.exceptions import BaseError
 
@@ -111,7 +111,7 @@ class Objects:
         with _translated("put", self.name_of(key)):
             try:
                 self._store.put(key, data, mode="create" if replaces is None else replaces)
-            except (AlreadyExistsError, PreconditionError):
+            except AlreadyExistsError, PreconditionError:
                 return False
         return True
 

@@ -17,13 +17,10 @@ from __future__ import annotations
 
 import threading
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class FormatLevel(IntEnum):
@@ -261,7 +258,9 @@ def write_level() -> int:
     return WRITER.level
 
 
-def call_at_level(level: int, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+def call_at_level[**P, T](
+    level: int, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+) -> T:
     """Call a synchronous function, during which `write_level()` returns `level`."""
     before, WRITER.level = WRITER.level, level
     try:

@@ -45,7 +45,7 @@ class Survey(msgspec.Struct, frozen=True, array_like=True):
     unreadable: tuple[int, ...] = ()
     """The fingerprints of the inputs that the serving build cannot decode either (DC-16)."""
 
-    def restricted_to(self, has_code: Callable[[str, str | None], bool]) -> "Survey":
+    def restricted_to(self, has_code: Callable[[str, str | None], bool]) -> Survey:
         """Leave out the runs and schedules whose code the serving build lacks as well."""
         return replace(
             self,

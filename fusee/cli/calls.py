@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.engine.stored_calls import StoredCallInfo
 
-T = TypeVar("T")
 _HEADER = ("NUMBER", "TIME", "ID", "KIND", "NAME", "ERROR")
 _numbers = click.argument("numbers", nargs=-1, required=True, type=click.IntRange(1, ORDINAL_MAX))
 _refused = click.option(
@@ -87,7 +86,7 @@ def _change(target: Target, request: ChangeStoredCallRequest) -> None:
         raise CommandFailed(ExitCode.NOT_FOUND, text)
 
 
-def _call(target: Target, request: Request[T]) -> T:
+def _call[T](target: Target, request: Request[T]) -> T:
     no_engine = f"no process has {target.directory} open: start `fusee server` on it"
     advice = "check with `fusee calls list`" if request.changes else ""
     return target.call(request, no_engine=no_engine, advice=advice)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,8 +14,6 @@ from fusee.cli.target.caller import Target, target_options
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
-
-T = TypeVar("T")
 
 
 @click.group()
@@ -58,7 +56,7 @@ def retire(name: str, target: Target) -> None:
     print_note(visible(f"fleet {name} is retired"))
 
 
-def _call(target: Target, request: Request[T]) -> T:
+def _call[T](target: Target, request: Request[T]) -> T:
     no_engine = f"no process has {target.directory} open: start `fusee server` on it"
     advice = "check with `fusee fleet list`" if request.changes else ""
     return target.call(request, no_engine=no_engine, advice=advice)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.engine.steps.permits import LimitInfo
 
-T = TypeVar("T")
 _HEADER = (
     "NAME",
     "KIND",
@@ -90,7 +89,7 @@ def reset(name: str, target: Target, output: str) -> None:
     _print(_call(target, ChangeLimitRequest(name, None, uuid.uuid4().hex)), output)
 
 
-def _call(target: Target, request: Request[T]) -> T:
+def _call[T](target: Target, request: Request[T]) -> T:
     no_engine = (
         f"no process has {target.directory} open, and only a running engine knows its limits:"
         f" start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`"

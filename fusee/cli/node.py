@@ -6,7 +6,7 @@ import asyncio
 import functools
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from fusee.admin.status.candidates import LossImpact
     from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 _AGAIN_S = 0.05
 
@@ -48,7 +47,7 @@ _replica_option = click.option(
 )
 
 
-def _one_replica(command: F) -> F:
+def _one_replica[F: Callable[..., Any]](command: F) -> F:
     """Poll the group, and pass the selected replica to the command."""
 
     @functools.wraps(command)

@@ -106,18 +106,18 @@ def _dir_option(kind: click.Path) -> Callable[[F], F]:
     )
 
 
-def dir_option(command: F) -> F:
+def dir_option[F: Callable[..., Any]](command: F) -> F:
     """Add `--dir` to a command that inspects or changes the directory of another process."""
     kind = _Directory(lambda url: require_directory(_directory_of_socket(url)))
     return _dir_option(kind)(command)
 
 
-def optional_dir_option(command: F) -> F:
+def optional_dir_option[F: Callable[..., Any]](command: F) -> F:
     """Like `dir_option`, but the value is None if the setting is a URL that names no directory."""
     return _dir_option(_Directory(_directory_of_socket))(command)
 
 
-def own_dir_option(command: F) -> F:
+def own_dir_option[F: Callable[..., Any]](command: F) -> F:
     """Add `--dir` to a command that runs workflows. It must not take over a server's directory."""
     return _dir_option(_Directory(_refuse_url))(command)
 
@@ -202,7 +202,7 @@ SIGNAL_ID = _Checked("signal id", lambda value: check_id(value, what="signal's I
 REASON = _Checked("reason", check_reason)
 
 
-def reason_option(command: F) -> F:
+def reason_option[F: Callable[..., Any]](command: F) -> F:
     """Add `--reason`, which goes with each request that the command sends (CT-14)."""
 
     def use(ctx: click.Context, param: click.Parameter, reason: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -19,12 +19,11 @@ if TYPE_CHECKING:
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 _FORM = "name it as MODULE:ATTR, for example shop.app:heavy_steps"
 
 
-def pool_options(command: F) -> F:
+def pool_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options `pools`, `steps` and `slots` to a command."""
     pools = click.option(
         "--pool", "pools", multiple=True, metavar="NAME", help="Also serve this pool. Repeatable."

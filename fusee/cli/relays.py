@@ -6,7 +6,7 @@ import asyncio
 import sys
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import reduce
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from fusee.integrations.database import BaseDatabase
     from fusee.integrations.relay import Relay
 
-F = TypeVar("F", bound="Callable[..., Any]")
 
 LOGGER = logger("fusee.database")
 _MODULE = "fusee.integrations.database"
@@ -31,7 +30,7 @@ _RETRY_S_MIN = 0.25
 _RETRY_S_MAX = 10.0
 
 
-def relay_options(command: F) -> F:
+def relay_options[F: "Callable[..., Any]"](command: F) -> F:
     """Add the options `relays` and `no_relay` to a command."""
     named = click.option(
         "--relay",

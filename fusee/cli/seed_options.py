@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -13,8 +13,6 @@ from fusee.cli.host_config import config_defaults
 
 if TYPE_CHECKING:
     from fusee.runtime.config import ClusterConfig
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 def addresses_of(cluster: ClusterConfig) -> tuple[str, ...]:
@@ -41,7 +39,7 @@ def seeds_instead_of(directory: Path | None, seeds: tuple[str, ...]) -> tuple[st
     return () if directory is not None and directory.exists() else seeds
 
 
-def with_seed_flags(command: F) -> F:
+def with_seed_flags[F: Callable[..., Any]](command: F) -> F:
     """Add `--seed` and the TLS options to a command."""
     for option in (_tls_ca, _tls_key, _tls_cert, _seed):
         command = option(command)

@@ -114,6 +114,6 @@ def _json_of_python(text: str) -> str | None:
             tree = ast.parse(text, mode="eval")
         value = ast.literal_eval(_JsonConstants().visit(tree))
         spelling = json.dumps(value, allow_nan=False, ensure_ascii=False)
-    except (SyntaxError, ValueError, TypeError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, TypeError, RecursionError, MemoryError:
         return None
     return spelling if spelling.isprintable() else json.dumps(value)

@@ -11,7 +11,7 @@ import sys
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.logging import logger
 from fusee.base.names import check_name, check_reason, storable_name
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Request
 
-Q = TypeVar("Q", bound="Request[Any]")
 
 ACTOR: ContextVar[tuple[str, str] | None] = ContextVar("fusee.actor", default=None)
 """The name and the reason of the innermost `acting_as`."""
@@ -54,7 +53,7 @@ def acting_as(name: str, reason: str = "") -> Generator[None]:
         ACTOR.reset(token)
 
 
-def attributed(request: Q, reason: str = "") -> Q:
+def attributed[Q: "Request[Any]"](request: Q, reason: str = "") -> Q:
     """Return a request with its actor: that of `acting_as`, or else the user of this process."""
     if getattr(request, "by", ""):
         return request  # An earlier sender has decided.
@@ -76,7 +75,7 @@ def process_user() -> str:
 
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):  # Containers run users without a name.
+    except KeyError, OSError:  # Containers run users without a name.
         user = str(os.getuid())
     return storable_name(f"{user}@{os.uname().nodename}")
 

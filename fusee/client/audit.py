@@ -6,7 +6,7 @@ decrypts the reasons itself. A damaged trail is logged, and fails no call.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from fusee.engine.steps.permits import LimitInfo
     from fusee.record.kinds import AuditEntry, AuditKind
 
-Info = TypeVar("Info", "LimitInfo", "QueueInfo")
 
 LOGGER = logger("fusee")
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
@@ -131,7 +130,7 @@ async def _events(
     return [audit_trail.events_of(entries, cipher, local.core.corrections) for entries in found]
 
 
-async def with_changes(
+async def with_changes[Info: ("LimitInfo", "QueueInfo")](
     local: LocalDispatcher, kind: AuditKind, infos: list[Info], *, hides_data: bool
 ) -> list[Info]:
     """Add to the descriptions of limits or queues who has changed them."""

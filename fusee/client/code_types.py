@@ -110,7 +110,7 @@ def _arguments_of(builder: SchemaBuilder, workflow: Workflow[Any, Any]) -> Schem
             try:
                 value = msgspec.json.decode(plain_payload(codec.encode(default)) or b"null")
                 msgspec.msgpack.encode(value)  # The answer is sent in this form.
-            except (PayloadError, OverflowError):
+            except PayloadError, OverflowError:
                 continue
             properties[key]["default"] = value
         elif key.isidentifier():  # Not "*" or "**".

@@ -109,7 +109,7 @@ class ForwardedRequestHandler(RequestExecutor):
         try:
             async with limit:
                 reply = await self._reply_to(call.asked)
-        except (NotPrimary, EngineStopped):
+        except NotPrimary, EngineStopped:
             reply = NotPrimaryReply(may_have_begun=True)
         except Exception as error:
             if limit.expired():

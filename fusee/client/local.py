@@ -277,7 +277,7 @@ class LocalDispatcher:
             if self.core.meter is not None:
                 return self.core.meter.time_block(call, *args, **kwargs)
             return call(*args, **kwargs)
-        except (CommandRefusal, RunStoreDamaged, IndexMiss):
+        except CommandRefusal, RunStoreDamaged, IndexMiss:
             raise
         except BaseException as error:
             self._on_bug(error)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from itertools import chain
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.engine.commands.query import view_of
 from fusee.engine.commands.reset_plan import Choice, Source
@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from fusee.engine.runs.run_state import FinishedRun, RunState
     from fusee.journal.pieces import Scan
 
-T = TypeVar("T")
-P = ParamSpec("P")
 _ENDED = object()
 
 
@@ -59,7 +57,7 @@ async def prepare_source(
     return source
 
 
-async def call_prepared(
+async def call_prepared[**P, T](
     local: LocalDispatcher, command: Callable[P, T], *args: P.args, **kwargs: P.kwargs
 ) -> T:
     """Call a command, and call it again after each look-up that a worker has missed.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.durations import seconds
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Closed
     from fusee.sdk.retry import Duration
 
-T = TypeVar("T")
 
 UNOBSERVED_S = 1.0
 """How long a caller has to ask for the result of a failed run before the failure is logged."""
@@ -35,7 +34,9 @@ UNOBSERVED_MAX = 1_000
 _COMPLETED = Status.COMPLETED
 
 
-async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str) -> T:
+async def within[T](
+    waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str
+) -> T:
     """Await the end of a run. Raises TimeoutError after `timeout`."""
     if timeout is None:
         return await waiting

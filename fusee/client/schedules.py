@@ -230,7 +230,7 @@ class ScheduleClient:
         try:
             reply = await send_update(self._caller, request)
             return update.decode_result(result_of(request.workflow_id, update.name, reply))
-        except (RunNotFound, WorkflowFinished):
+        except RunNotFound, WorkflowFinished:
             raise _not_found(name) from None
         except UpdateRejected as error:
             if error.type in (messages.NoSchedule.__name__, "Finishing"):

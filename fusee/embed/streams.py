@@ -25,11 +25,10 @@ if TYPE_CHECKING:
     from fusee.sdk.retry import Duration
     from fusee.sdk.streams import StreamSource
 
-T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 
-class StreamItem(msgspec.Struct, Generic[T_co], frozen=True):
+class StreamItem(msgspec.Struct, Generic[T_co], frozen=True):  # noqa: UP046 - declares the variance
     """One item of a stream."""
 
     value: T_co
@@ -75,7 +74,7 @@ class StreamRestart(msgspec.Struct, frozen=True, omit_defaults=True):
         return item.position == self.position and self.void_after < item.offset < self.offset
 
 
-class StreamReader(Generic[T_co]):
+class StreamReader(Generic[T_co]):  # noqa: UP046 - declares the variance
     """An asynchronous iterator over a stream. `Run.read` returns it.
 
     It holds at most one page of items, and nothing in the engine, so it need not be closed. A wait
@@ -212,7 +211,7 @@ class StreamReader(Generic[T_co]):
         return cast("T_co", StreamItem(value, offset, position or None, attempt, entry.ordinal))
 
 
-class SyncStreamReader(Generic[T_co]):
+class SyncStreamReader(Generic[T_co]):  # noqa: UP046 - declares the variance
     """The blocking form of `StreamReader`: `for item in run.read(tokens)`."""
 
     __slots__ = ("_bridge", "_reader")
@@ -232,7 +231,7 @@ class SyncStreamReader(Generic[T_co]):
         return self._bridge.call(lambda: self._reader.wait(timeout))
 
 
-async def latest(
+async def latest[T](
     client: Caller,
     workflow_id: str,
     ordinal: int | None,
@@ -283,7 +282,7 @@ def readable(request: ReadItemsRequest, page: ItemPage) -> ItemPage:
     return page
 
 
-def _decoded(stream: StreamSource[T], payload: bytes, offset: int) -> T:
+def _decoded[T](stream: StreamSource[T], payload: bytes, offset: int) -> T:
     try:
         return stream.decode(payload)
     except DecodeError as error:

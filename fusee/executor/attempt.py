@@ -410,7 +410,7 @@ class Attempt(ObservedStep):
         call, signature = self.task.call, self.spec.signature
         try:
             recorded = signature.encode_call(call.args, call.kwargs)
-        except (PayloadError, TypeError):
+        except PayloadError, TypeError:
             return False
         return differ_only_in_defaults(recorded, given, signature)
 

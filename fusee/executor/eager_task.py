@@ -69,7 +69,7 @@ class EagerTask:
         await self._drive(loop)
 
     @as_coroutine
-    def _drive(self, loop: asyncio.AbstractEventLoop) -> Generator[Any, Any, None]:
+    def _drive(self, loop: asyncio.AbstractEventLoop) -> Generator[Any, Any]:
         """Drive the coroutine in its own context, and pass on to the task whatever it waits for."""
         error: BaseException | None = None
         try:
@@ -123,7 +123,7 @@ class CallbackTask:
         self._cancellations = 0
         self._suspended: tuple[Coroutine[Any, Any, Any], Context, OnEnd] | None = None
 
-    def __await__(self) -> Generator[CallbackTask, None, None]:
+    def __await__(self) -> Generator[CallbackTask]:
         yield self
 
     def carry(self, coroutine: Coroutine[Any, Any, Any], context: Context, on_end: OnEnd) -> None:

@@ -70,7 +70,7 @@ class NamespaceWait:
                 answer = await self._caller.call(NamespaceRequest(with_group_id=True))
             except EngineStopped:
                 return  # The steps run again after the next open.
-            except (NoQuorum, NotPrimary, OutcomeUnknown, Overloaded):
+            except NoQuorum, NotPrimary, OutcomeUnknown, Overloaded:
                 await asyncio.sleep(RETRY_S)
             except Exception as error:
                 answer = error

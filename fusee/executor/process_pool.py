@@ -19,7 +19,7 @@ from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, BinaryIO, Protocol
 
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.base.exceptions import add_note
@@ -138,9 +138,6 @@ class ProcessSettings(Protocol):
         ...
 
 
-S = TypeVar("S", bound=ProcessStep)
-
-
 class Worker:
     """One step process. `request` blocks; any thread may call `ask_to_stop` and `kill`."""
 
@@ -169,7 +166,7 @@ class Worker:
                 else:
                     self._write(attempt, reply)
                 reply = pickle.load(self._replies)
-        except (OSError, EOFError, ValueError, pickle.UnpicklingError):
+        except OSError, EOFError, ValueError, pickle.UnpicklingError:
             self.close()
             raise ChildProcessError(f"the step process {self._how_it_ended()}") from None
         return reply
@@ -248,7 +245,7 @@ def _spawn() -> tuple[subprocess.Popen[bytes], int, int, int]:
     return process, requests_fd, replies_fd, stops_fd
 
 
-class _Job(Generic[S]):
+class _Job[S: ProcessStep]:
     """One attempt in the pool."""
 
     def __init__(self, attempt: S, on_start: Callable[[], None] | None, on_done: OnResult) -> None:
@@ -261,7 +258,7 @@ class _Job(Generic[S]):
         self.was_killed = False
 
 
-class ProcessPool(Generic[S]):
+class ProcessPool[S: ProcessStep]:
     """Runs attempts in step processes. Use it on the application's loop."""
 
     def __init__(

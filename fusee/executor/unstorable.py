@@ -7,11 +7,8 @@ and step workers to an engine of any release.
 from __future__ import annotations
 
 import re
-from typing import TypeVar
 
 from fusee.base.errors import PayloadError, StepFailed
-
-E = TypeVar("E", bound=BaseException)
 
 _OPENING = "step '{}' has run, but its result cannot be stored"
 _MARKED = re.compile(_OPENING.format(".+") + ": ")
@@ -22,7 +19,7 @@ def unstorable_text(step: str, reason: str) -> str:
     return f"{_OPENING.format(step)}: {reason}"
 
 
-def mark_unstorable(error: E, step: str) -> E:
+def mark_unstorable[E: BaseException](error: E, step: str) -> E:
     """Give one of Fusee's own errors that message, and return it."""
     if not is_unstorable(error):
         error.args = (unstorable_text(step, str(error) or type(error).__name__),)

@@ -51,7 +51,7 @@ def program_build(paths: Sequence[str]) -> str | None:
                 digests.append(hash128(data))
             elif names := files_in(path, [""], _CODE, _has_own_code):
                 digests.append(digest_of_files(path, names))
-    except (OSError, OverflowError, ValueError, struct.error, UnknownBuild):
+    except OSError, OverflowError, ValueError, struct.error, UnknownBuild:
         return None
     return build_name(digests) if digests else None
 

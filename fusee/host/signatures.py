@@ -96,7 +96,7 @@ class WorkflowSignature(_RawSignature):
             return data
         try:
             members = read_members(data)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
             return data  # Decoding it says what is wrong.
         if not members or "input" in members:
             return data

@@ -7,7 +7,7 @@ The logic is written once, as coroutines. Those of a synchronous library never s
 from __future__ import annotations
 
 from contextlib import asynccontextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from fusee.base.errors import ConfigError, DecodeError, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from fusee.integrations.settings import Settings
     from fusee.record.encryption.cipher import Cipher
 
-T = TypeVar("T")
 
 SUMMARY_CHARS_MAX = 500
 _TRANSIENT_CODES = (
@@ -195,7 +194,7 @@ def check_dialect(name: str) -> str:
     return name
 
 
-def run_inline(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_inline[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Execute a coroutine that never suspends."""
     try:
         coroutine.send(None)

@@ -81,7 +81,7 @@ def _exists(name: str) -> bool:
         owner: object = import_module(module)
         for parent in parents:
             owner = getattr(owner, parent)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     if not member or hasattr(owner, member):
         return True

@@ -16,14 +16,12 @@ import asyncio
 import hashlib
 import json
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from weakref import WeakKeyDictionary
 
 from pydantic_core import to_jsonable_python
 
 import fusee
-
-T = TypeVar("T")
 
 _DIGEST = "request_sha256"
 _PATCH = "fusee.long-chats"
@@ -33,7 +31,7 @@ _REFUSALS = WeakKeyDictionary[asyncio.AbstractEventLoop, int]()
 """By the event loop of a workflow run: how many requests were refused since the last step."""
 
 
-def call_request(
+def call_request[T](
     ctx: fusee.Context,
     call_whole: Callable[[], T],
     call_with_digest: Callable[[], T],

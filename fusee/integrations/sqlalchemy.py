@@ -345,7 +345,7 @@ def _begin_at(connection: sa.Connection, isolation_level: str | None) -> None:
         ) from error
 
 
-async def _run_sync(connection: Any, function: Callable[..., T], *args: Any) -> T:
+async def _run_sync[T](connection: Any, function: Callable[..., T], *args: Any) -> T:
     """Call a function with the synchronous form of a connection."""
     if isinstance(connection, sa.Connection):
         return function(connection, *args)

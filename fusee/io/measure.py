@@ -54,7 +54,7 @@ class Rate(Struct, frozen=True):
 
 
 @contextmanager
-def scratch_directory(directory: Path) -> Generator[Path, None, None]:
+def scratch_directory(directory: Path) -> Generator[Path]:
     """Create a temporary subdirectory, which is on the same disk, and remove it afterwards.
 
     It is locked while in use, so an unlocked one is known to be left over from a killed process.

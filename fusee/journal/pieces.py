@@ -19,7 +19,7 @@ Scan = Generator[None, None, T]
 PIECE_RECORDS_MAX = 64
 
 
-def pieces(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def pieces[T](items: Sequence[T]) -> Iterator[Sequence[T]]:
     """Yield the items in order, a few at a time."""
     for start in range(0, len(items), PIECE_RECORDS_MAX):
         yield items[start : start + PIECE_RECORDS_MAX]
@@ -30,7 +30,7 @@ def ends_piece(index: int) -> bool:
     return (index + 1) % PIECE_RECORDS_MAX == 0
 
 
-def at_once(scan: Scan[T]) -> T:
+def at_once[T](scan: Scan[T]) -> T:
     """Run a scan to its end, and return its result."""
     try:
         while True:

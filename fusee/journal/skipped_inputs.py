@@ -60,7 +60,7 @@ def choose_skipped(history: History) -> SkippedInputs | None:
         try:
             delta = delta_of(record)
             base = history.scheduled[delta.base]
-        except (DamagedJournal, KeyError):
+        except DamagedJournal, KeyError:
             return None  # The replay reports the damage at its position.
         if delta.of_result:  # It begins a chain, as a whole input does.
             first_bytes[position] = whole_bytes[position] = delta.size_bytes

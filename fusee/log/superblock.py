@@ -230,7 +230,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Whether this is the log of a group member, which may also hold install brackets."""
         return bool(self.members)
 
-    def settled(self, resume: LogBase, checkpoint: Checkpoint) -> "Superblock":
+    def settled(self, resume: LogBase, checkpoint: Checkpoint) -> Superblock:
         """Return the superblock to save once the run store holds everything before `resume`."""
         halfway = self.halfway
         if halfway is None or halfway.segment <= self.base.segment:
@@ -309,7 +309,7 @@ def decode_copy(block: bytes | None, copy: int) -> SuperblockVersion | Superbloc
     body = bytes(memoryview(block)[_HEADER.size : _HEADER.size + body_bytes])
     try:
         superblock = _decode_body(body)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return SuperblockFault.QUORUM_LOST
     if not _is_sound(superblock) or superblock.format_level != version:
         return SuperblockFault.QUORUM_LOST

@@ -16,7 +16,7 @@ from contextlib import suppress
 from functools import cache
 from sys import getrefcount
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from fusee.loop.tracers import is_traced, untraced, untraced_count, variables_of
 
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
     Form = Callable[[], Coroutine[Any, Any, object]]
 
-T = TypeVar("T")
 
 _HIDDEN = ".0"
 """The variable in which a comprehension with a frame of its own keeps what it iterates over."""
@@ -70,7 +69,7 @@ def check_anonymous() -> None:
             )
 
 
-def answer_in(form: Form, rule: Callable[[Boxed, FrameType], T]) -> T:
+def answer_in[T](form: Form, rule: Callable[[Boxed, FrameType], T]) -> T:
     """Run a form without a tracer, and return what a rule says about its `_empty()` generator."""
     answers: list[T] = []
 
@@ -93,7 +92,7 @@ def count_in(form: Form) -> int:
     return answer_in(form, lambda box, _: getrefcount(box[0]))
 
 
-async def _empty() -> AsyncGenerator[None, None]:
+async def _empty() -> AsyncGenerator[None]:
     for _ in ():
         yield
 

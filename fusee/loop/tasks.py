@@ -77,7 +77,7 @@ class OperationFuture(_PassesAsCoroutine[T]):
         """Do nothing. From Python 3.13 on, a `TaskGroup` calls this on what it refuses to start."""
 
 
-def task_of(
+def task_of[T](
     operation: OperationFuture[T], loop: WorkflowLoop, name: object, context: Context | None
 ) -> WorkflowTask[T]:
     """Start a task that awaits an operation."""

@@ -19,13 +19,11 @@ from asyncio import AbstractEventLoop
 from functools import cache
 from inspect import CO_OPTIMIZED
 from types import AsyncGeneratorType, BuiltinMethodType, CoroutineType, FrameType, ModuleType
-from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-T = TypeVar("T")
-Args = TypeVarTuple("Args")
 Boxed = tuple[Any, ...]
 """One object in a tuple. A tracer would add references to an object that is in a variable."""
 
@@ -59,7 +57,7 @@ def is_traced() -> bool:
     return False
 
 
-def untraced(function: Callable[[*Args], T], *args: *Args) -> T:
+def untraced[*Args, T](function: Callable[[*Args], T], *args: *Args) -> T:
     """Call a function of which no tracer sees anything.
 
     `sys.settrace` would not do: it misses `sys.monitoring`, and cannot restore a profiler.

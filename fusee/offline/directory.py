@@ -11,7 +11,7 @@ import errno
 import os
 import sys
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.io.disk.directory import check_platform, find_holder, locked_for_reading
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Superblock
 
 
-T = TypeVar("T")
 ATTEMPTS_MAX = 5
 
 
@@ -61,7 +60,7 @@ def check_directory(path: Path) -> None:
         raise _refusal(path, error) from error
 
 
-def read_directory(path: Path, read: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
+def read_directory[T](path: Path, read: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
     """Call a function with a directory's device and superblock copies, and return its result.
 
     If a running engine's writes make the function fail, it is called again. Raises
@@ -108,7 +107,7 @@ def read_superblock(path: Path) -> Superblock:
 
 
 @contextmanager
-def closed_directory(path: Path) -> Generator[FileDevice, None, None]:
+def closed_directory(path: Path) -> Generator[FileDevice]:
     """Lock a closed directory for reading, and yield its device.
 
     Raises `NoFuseeDirectory`, `DirectoryRefused` and `DirectoryLocked`.

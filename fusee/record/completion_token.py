@@ -80,7 +80,7 @@ def parse_token(text: str) -> Token:
     if text.startswith(PREFIX) and len(text) <= TOKEN_CHARS_MAX:
         try:
             token = _decode_token(decode_base64(text.removeprefix(PREFIX)))
-        except (ValueError, RecursionError, msgspec.DecodeError):
+        except ValueError, RecursionError, msgspec.DecodeError:
             pass
         else:
             if token.text() == text:  # The decoders accept several spellings of one value.

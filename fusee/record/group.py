@@ -210,7 +210,7 @@ def last_queued(turns: Sequence[bytes | memoryview | msgspec.Raw]) -> Queued | N
         if QUEUED_HEAD in bytes(turn):
             try:
                 records = decode_records(turn)
-            except (msgspec.MsgspecError, UnicodeDecodeError):
+            except msgspec.MsgspecError, UnicodeDecodeError:
                 continue  # A damaged journal holds its run.
             for record in reversed(records):
                 if type(record) is Queued:

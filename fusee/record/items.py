@@ -87,7 +87,7 @@ class StreamTotals(msgspec.Struct, array_like=True, gc=False):
         self.size_bytes += stored_bytes + ENTRY_BYTES * (count - self.count)
         self.count = count
 
-    def copy(self) -> "StreamTotals":
+    def copy(self) -> StreamTotals:
         """Return totals that change independently of these."""
         streams = {name: replace(info) for name, info in self.streams.items()}
         return replace(self, step_counts=dict(self.step_counts), streams=streams)

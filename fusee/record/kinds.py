@@ -177,7 +177,7 @@ class Started(Record, frozen=True, tag=1):
     """The call that started the run or its chain as a child. From format level 4 on (K-4)."""
     headers: ClassVar[bytes] = b""
 
-    def with_headers(self, headers: bytes) -> "Started":
+    def with_headers(self, headers: bytes) -> Started:
         """Return this record with other headers, as the kind that stores them."""
         values = msgspec.structs.astuple(self)[: len(Started.__struct_fields__)]
         kind: Any = StartedWithHeaders if headers else Started

@@ -13,12 +13,11 @@ from __future__ import annotations
 import sys
 from contextvars import ContextVar
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 
 MAIN_NAMES = ("__main__", "__mp_main__")
 
@@ -54,7 +53,7 @@ def find_exactly(name: str) -> Any:
     return found
 
 
-def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:
+def find_recorded[T](name: str, find: Callable[[str], T | None]) -> T | None:
     """Return what `find` has under a recorded "module:qualname", or under its current name.
 
     For a class of an earlier script, this tries the module of the replayed workflow, and then all

@@ -219,7 +219,7 @@ class ArchiveService(Service):
             found = self._node.read(
                 OpNumber(op), CACHED_READ_BYTES if is_cached else DISK_READ_BYTES
             )
-        except (OSError, AcknowledgedDataLost):
+        except OSError, AcknowledgedDataLost:
             found = ()
         if not found:  # A replica reads in the background, and ticks again when it is done.
             self._note_unreadable(op)

@@ -85,7 +85,7 @@ class _PacedCount:
         began_s = self._loop.time()
         try:
             await self._count()
-        except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
+        except FuseeError, RuntimeError, sqlite3.Error, StillWorking:
             pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
         finally:
             now_s = self._loop.time()

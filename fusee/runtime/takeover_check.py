@@ -121,7 +121,7 @@ class TakeoverCheckService(Service):
                 is_settled = not (has_other_code or (is_encrypted and depends_on_data))
             except StillWorking:
                 return  # This task was cancelled, and a closing engine waits for its end.
-            except (FuseeError, DamagedTable, RuntimeError, sqlite3.Error):
+            except FuseeError, DamagedTable, RuntimeError, sqlite3.Error:
                 pass  # The store is busy, unreadable or replaced, or no thread is free: try again.
             if is_settled:
                 return

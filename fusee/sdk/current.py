@@ -148,7 +148,7 @@ class RunningStep(InterceptedStep):
         function, args, kwargs = self.function_call
         try:
             return inspect.signature(function).bind(*args, **kwargs).arguments
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return {"args": args, **kwargs} if args else dict(kwargs)
 
     def write_item(self, name: str, payload: bytes) -> FullBuffer | None:

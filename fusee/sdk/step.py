@@ -12,7 +12,7 @@ import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
-from typing import Any, Generic, TypeGuard, TypeVar, cast, get_args, overload
+from typing import Any, TypeGuard, TypeVar, cast, get_args, overload
 
 import msgspec
 
@@ -35,8 +35,6 @@ from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
-Input = TypeVar("Input")
-Result = TypeVar("Result")
 
 LOGGER = logger("fusee")
 _DECLARATION = "__fusee_step__"
@@ -144,7 +142,7 @@ def positive_seconds(option: str, duration: Duration | None) -> float | None:
 
 
 @overload
-def step(fn: F, /) -> F: ...
+def step[F: Callable[..., Any]](fn: F, /) -> F: ...
 @overload
 def step(
     *,
@@ -159,7 +157,7 @@ def step(
     pool: str | None = None,
     at_most_once: bool | None = None,
 ) -> Callable[[F], F]: ...
-def step(
+def step[F: Callable[..., Any]](
     fn: F | None = None,
     /,
     *,
@@ -239,7 +237,7 @@ def step(
         _warn_if_declared(function, declaration)
         try:
             setattr(function, _DECLARATION, declaration)
-        except (AttributeError, TypeError, ValueError):  # ValueError: a frozen pydantic model
+        except AttributeError, TypeError, ValueError:  # ValueError: a frozen pydantic model
             return decorate(cast("F", functools.partial(target)))
         with contextlib.suppress(AttributeError, TypeError, ValueError):
             delattr(function, SPEC)  # It was built from the earlier options.
@@ -248,7 +246,7 @@ def step(
     return decorate if fn is None else decorate(fn)
 
 
-class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step`
+class remote_step[Input, Result]:  # noqa: N801 - it is used like `step`
     """A step whose code is elsewhere, as in `remote_step[Invoice, str]("render", pool="node")`.
 
     The type arguments are those of its one input and of its result. Call it like any step, with

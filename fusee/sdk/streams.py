@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from fusee.base.errors import FuseeError
 from fusee.base.format_levels import call_at_level, with_exact_payloads
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.current import FullBuffer
 
-T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 
@@ -34,7 +33,7 @@ class StreamSource(Protocol[T_co]):
         ...
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """The name and the value type of a stream, which carries items from a run to its readers.
 
     Define it at module level, as in `tokens = fusee.Stream[str]("tokens")`. Steps and workflow code
@@ -103,7 +102,7 @@ async def _wait_after_write(full: FullBuffer | None) -> None:
         await full.wait()
 
 
-def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:
+def _write_in_turn[T](activation: Activation, stream: Stream[T], value: T) -> None:
     """Add an item to the present turn, unless an earlier execution has written it (SW-6)."""
     machine = activation.machine
     history = machine.history

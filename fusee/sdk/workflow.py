@@ -45,7 +45,7 @@ for half a minute, and a retry with a forgotten ID would start a second run (ID-
 WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 
 
-class Workflow(Generic[P, R_co]):
+class Workflow(Generic[P, R_co]):  # noqa: UP046 - declares the variance
     """A workflow definition, made by `@workflow`. Pass it to `Engine.open` and to `start`."""
 
     _is_fusee_workflow = True  # For the modules that this one imports, instead of `isinstance`.
@@ -174,7 +174,7 @@ def _first_of(
 
 
 @overload
-def workflow(fn: WorkflowFunction[P, R], /) -> Workflow[P, R]: ...
+def workflow[**P, R](fn: WorkflowFunction[P, R], /) -> Workflow[P, R]: ...
 @overload
 def workflow(
     *,
@@ -184,7 +184,7 @@ def workflow(
     retention: Retention = RETENTION_S,
     queue: Queue | None = None,
 ) -> Callable[[WorkflowFunction[P, R]], Workflow[P, R]]: ...
-def workflow(
+def workflow[**P, R](
     fn: WorkflowFunction[P, R] | None = None,
     /,
     *,

@@ -57,7 +57,7 @@ def read_cursor(text: str, search: Search) -> Cursor:
     """Decode a cursor. Raises `BadQuery` if it is malformed or belongs to another query."""
     try:
         cursor = _decode(decode_base64(text))
-    except (ValueError, msgspec.MsgspecError):
+    except ValueError, msgspec.MsgspecError:
         raise BadQuery(
             f"{text[:40]!r} is not a cursor; pass one that a list has returned"
         ) from None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -17,10 +17,7 @@ class Candidate(Protocol):
     code: frozenset[Code]
 
 
-W = TypeVar("W", bound=Candidate)
-
-
-class Placement(Generic[W]):
+class Placement[W: Candidate]:
     """One round of decisions about a set of workers. Ties go to the worker that is listed first."""
 
     def __init__(

@@ -502,7 +502,7 @@ def request_without_worker(table: RunTable, encoded: bytes) -> requests.Request[
         request: requests.Request[Any] = _decode_for_run(encoded)
         if request.changes or can_read(table, request):
             return request
-    except (BadFrame, RunStoreDamaged):
+    except BadFrame, RunStoreDamaged:
         pass  # The call waits for a worker.
     return None
 
@@ -515,7 +515,7 @@ async def execute_call(
     try:
         request = _request_of(sent) if isinstance(sent, bytes) else sent
         reply = request.answer_of(await execute(request))
-    except (NotPrimary, EngineStopped):
+    except NotPrimary, EngineStopped:
         return Retry(1, True, "the server is no longer the primary")
     except Exception as error:
         reply = ErrorReply(encode_failure(error.with_traceback(None)))

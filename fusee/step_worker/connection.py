@@ -265,5 +265,5 @@ def _message_in(text: bytes) -> str:
     try:
         error = msgspec.json.decode(text)["error"]
         return str(error["message"]) if "type" in error else ""
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return ""

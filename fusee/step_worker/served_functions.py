@@ -131,7 +131,7 @@ class ServedFunctions:
             return await asyncio.wrap_future(submitted)
         try:
             return await self._loop.create_task(running, name="fusee-step", context=Context())
-        except (KeyboardInterrupt, SystemExit):  # The loop has already raised it.
+        except KeyboardInterrupt, SystemExit:  # The loop has already raised it.
             raise Interrupted from None
 
     async def _await(self, job: ServedJob, spec: StepSpec, begun: Awaitable[Any] | None) -> bytes:

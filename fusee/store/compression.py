@@ -109,5 +109,5 @@ def join_chunks(row: RunRow, head: bytes, chunks: Sequence[tuple[int, bytes]]) -
             is_compressed = len(data) < end - start
             parts.append(zlib.decompress(data, bufsize=CHUNK_BYTES_MAX) if is_compressed else data)
         return b"".join(parts)
-    except (zlib.error, TypeError):  # Damage can also change the type of a column.
+    except zlib.error, TypeError:  # Damage can also change the type of a column.
         raise RunStoreDamaged(f"the journal of run {row.id}/{row.ordinal} is damaged") from None

@@ -157,7 +157,7 @@ def _checked(number: int, value: bytes, checksum: int | None) -> StreamsRow:
     """Decode a row of `streams`. Raises `RunStoreDamaged` (RS-7)."""
     try:
         row = _decode_row(value)
-    except (msgspec.MsgspecError, TypeError, UnicodeDecodeError):
+    except msgspec.MsgspecError, TypeError, UnicodeDecodeError:
         row = None
     if row is None or row.number != number or checksum_of(digest_of(row)) != checksum:
         raise RunStoreDamaged(f"the streams of the run with the number {number} are damaged")

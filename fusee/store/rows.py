@@ -320,7 +320,7 @@ _Item = TypeVar("_Item")
 _Row = TypeVar("_Row", RunRow, GoneRow)
 
 
-def decoded(decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
+def decoded[Item](decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
     """Decode the JSON result of a query into rows. Raises `RunStoreDamaged`."""
     try:
         return decode(*found)
@@ -328,7 +328,7 @@ def decoded(decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_It
         raise RunStoreDamaged(f"a row of the run store is damaged: {error}") from None
 
 
-def _checked(rows: Iterable[tuple[_Row, int]]) -> list[tuple[_Row, int]]:
+def _checked[Row: (RunRow, GoneRow)](rows: Iterable[tuple[_Row, int]]) -> list[tuple[_Row, int]]:
     """Return rows with their digests instead of their checksums."""
     return [(row, check_row(row, checksum)) for row, checksum in rows]
 

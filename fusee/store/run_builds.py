@@ -99,7 +99,7 @@ def _last_build(turns: Sequence[bytes | msgspec.Raw]) -> str | None:
     try:
         last_by_tag = dict(map(astuple, chain.from_iterable(map(_decode_starts, turns))))
         return _decode_text(last_by_tag[_TAG]) if _TAG in last_by_tag else None
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         if len(turns) == 1:
             return None  # A damaged journal holds its run, and must not stop the store.
     builds = (_last_build([turn]) for turn in reversed(turns))

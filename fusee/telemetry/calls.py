@@ -61,7 +61,7 @@ class TracingCaller:
             return await send(request)
 
     @contextmanager
-    def _span(self, name: str, workflow_id: str) -> Generator[trace.Span, None, None]:
+    def _span(self, name: str, workflow_id: str) -> Generator[trace.Span]:
         attributes = {"fusee.run.id": workflow_id}
         with self._tracer.start_as_current_span(
             name, kind=trace.SpanKind.PRODUCER, attributes=attributes

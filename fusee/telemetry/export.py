@@ -34,7 +34,7 @@ _PACKAGES = {
 @contextmanager
 def exporting(
     resource: Mapping[str, str], signals: Sequence[str] = ("traces", "metrics")
-) -> Generator[None, None, None]:
+) -> Generator[None]:
     """Export while the block runs, if the variables ask for it and there is no provider yet.
 
     What cannot be set up is left out with a warning, because telemetry must not stop an engine.
@@ -120,7 +120,7 @@ def _create_exporters(signal: str, names: list[str]) -> list[Any]:
 
 
 @contextmanager
-def _warning_on_failure(consequence: str) -> Generator[None, None, None]:
+def _warning_on_failure(consequence: str) -> Generator[None]:
     try:
         yield
     except ModuleNotFoundError as error:

@@ -66,7 +66,7 @@ def continuing_trace(headers: RawHeaders) -> AbstractContextManager[None]:
 
 
 @contextmanager
-def _continuing(headers: RawHeaders) -> Generator[None, None, None]:
+def _continuing(headers: RawHeaders) -> Generator[None]:
     from opentelemetry import context, propagate, trace
 
     with ExitStack() as stack:

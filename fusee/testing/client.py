@@ -153,7 +153,7 @@ class SimEngine(EngineCalls):
         return SimClient(self._world)
 
 
-def _handle_for(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) -> Run[R]:
+def _handle_for[R](client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) -> Run[R]:
     """Return a run handle that keeps working after the process that created it has crashed."""
     return Run(
         client,
@@ -180,7 +180,7 @@ def _newest_run(engine: Engine, request: Request[Any]) -> int:
     return 0
 
 
-def _for_same_run(request: Request[T], newest: int) -> Request[T]:
+def _for_same_run[T](request: Request[T], newest: int) -> Request[T]:
     """Return a retry that cannot reach a later run, as a real client's cannot (CA-7)."""
     if not newest:
         return request

@@ -105,7 +105,7 @@ class ModuleCopies:
             self._swap()
 
     @contextmanager
-    def here(self) -> Generator[None, None, None]:
+    def here(self) -> Generator[None]:
         """Use this process's modules for the duration of the block."""
         self.enter()
         try:
@@ -244,7 +244,7 @@ def _with_current_class(interceptor: Interceptor) -> Interceptor:
     cls = type(interceptor)
     try:
         here = attrgetter(cls.__qualname__)(sys.modules[cls.__module__])
-    except (AttributeError, KeyError):  # The class is defined inside a function.
+    except AttributeError, KeyError:  # The class is defined inside a function.
         return interceptor
     if here is cls:
         return interceptor

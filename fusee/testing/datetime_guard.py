@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def watched(on_read: Callable[[str, str], None]) -> Generator[None, None, None]:
+def watched(on_read: Callable[[str, str], None]) -> Generator[None]:
     """Call `on_read` with the clock's name and the caller's file whenever the date is read."""
     names = _names()
     if names is None:
@@ -66,7 +66,7 @@ def _modified() -> Any:
         import ctypes
 
         return ctypes.pythonapi.PyType_Modified
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return None
 
 

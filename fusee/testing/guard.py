@@ -99,7 +99,7 @@ class Guard:
         return not self.paused and self._thread == get_ident()
 
     @contextmanager
-    def watching(self, interrupt: Callable[[BaseException], None]) -> Generator[None, None, None]:
+    def watching(self, interrupt: Callable[[BaseException], None]) -> Generator[None]:
         """Guard this thread during the block. A test timeout's error is passed to `interrupt`."""
         if _guards:
             raise RuntimeError(
@@ -117,7 +117,7 @@ class Guard:
             simulated.THREADS.discard(self._thread)
 
     @contextmanager
-    def pause(self) -> Generator[None, None, None]:
+    def pause(self) -> Generator[None]:
         """Turn the guard off during the block."""
         self.paused += 1
         try:
@@ -127,7 +127,7 @@ class Guard:
 
 
 @contextmanager
-def _replaced() -> Generator[None, None, None]:
+def _replaced() -> Generator[None]:
     """Replace the functions that raise no audit event with guarded ones."""
     real: list[tuple[Any, str, Any]] = [
         (time, name, getattr(time, name)) for name in (*_CLOCKS, *_CALENDARS) if hasattr(time, name)
@@ -146,7 +146,7 @@ def _replaced() -> Generator[None, None, None]:
 
 
 @contextmanager
-def _alarm_heard(interrupt: Callable[[BaseException], None]) -> Generator[None, None, None]:
+def _alarm_heard(interrupt: Callable[[BaseException], None]) -> Generator[None]:
     """Let a test timeout end the simulation, even if simulated code catches its exception."""
     number = getattr(signal, "SIGALRM", None)
     if number is None or current_thread() is not main_thread():

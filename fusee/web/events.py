@@ -66,7 +66,7 @@ class EventResponse(Response):
 
     def __init__(
         self,
-        chunks: AsyncGenerator[bytes, None],
+        chunks: AsyncGenerator[bytes],
         counted_in: OpenResponses,
         send_s_max: float = SEND_S_MAX,
     ) -> None:

@@ -109,9 +109,7 @@ class StreamEvents:
             return replace(self.request, after=FIRST_RUN_START)
         return replace(self.request, ordinal=self.request.ordinal or 1, after=0)
 
-    async def _chunks(
-        self, request: ReadItemsRequest, page: ItemPage
-    ) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self, request: ReadItemsRequest, page: ItemPage) -> AsyncGenerator[bytes]:
         until_s, skips = time.monotonic() + self.wait_s, self.follows and not request.after
         # With an ID from the start, a client that reconnects stays with this chain.
         first_id = "" if skips or self._sent(page) else f"id: {page.after or _FIRST_RUN_ID}\n"

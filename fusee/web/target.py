@@ -43,7 +43,7 @@ _STEP_KEY_NEEDED = (
 )
 
 
-def without_decryption(request: Request[R]) -> Request[R]:
+def without_decryption[R](request: Request[R]) -> Request[R]:
     """Return a request in a form whose result has no user data, or raise `KeyMissing`."""
     if request.is_write_only:
         return request
@@ -193,14 +193,14 @@ class EngineTarget:
         return runtime
 
 
-def _store_on_server(runtime: Runtime, request: Request[R]) -> Awaitable[R]:
+def _store_on_server[R](runtime: Runtime, request: Request[R]) -> Awaitable[R]:
     """Store a start or a signal, inside its span if the server has a provider."""
     client = runtime.client
     store = partial(store_call, client.call, runtime.core, os.urandom)
     return client.call_through(store, request) if isinstance(client, Tracing) else store(request)
 
 
-async def _run_on(loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[R]]) -> R:
+async def _run_on[R](loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[R]]) -> R:
     """Await a function on the loop of another thread, and cancel it if the caller is cancelled.
 
     `run_coroutine_threadsafe` does the same with a third future and a further iteration of each

@@ -9,7 +9,7 @@ that one iteration of its loop has produced into one packet.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -39,8 +39,6 @@ if TYPE_CHECKING:
     from fusee.wire.body import Body
     from fusee.wire.worker_messages import Blocked, Message
 
-H = TypeVar("H")
-M = TypeVar("M")
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_to_server = body_decoder(Annotated[list[ToServer], Meta(max_length=PACKET_MESSAGES_MAX)])
@@ -67,7 +65,7 @@ def encode_packets(messages: Sequence[Message]) -> bytes:
     return encode_packets(messages[:half]) + encode_packets(messages[half:])
 
 
-class PacketDecoder(Generic[H, M]):
+class PacketDecoder[H, M]:
     """Parses one direction of a stream. After a `BadFrame`, the stream must be closed."""
 
     def __init__(

@@ -194,7 +194,7 @@ class ShardOwner:
         table.open_count += 1  # On a worker, this counts the open runs in memory.
         try:
             finish_copy(self._core, run)
-        except (IndexMiss, RunStoreDamaged):
+        except IndexMiss, RunStoreDamaged:
             table.open_count -= 1
             table.undo_recall(run)
             raise

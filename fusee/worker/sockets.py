@@ -46,7 +46,7 @@ class SocketConnector:
         except PermissionError:
             text = "permission denied; run as the server's user, or see server.share_socket"
             raise ConnectFailed(text, is_final=self._is_unix) from None
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             raise ConnectFailed("no server listens there; start `fusee server`") from None
         except OSError as error:
             is_known = error.errno is not None and error.errno > 0

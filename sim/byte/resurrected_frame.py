@@ -35,6 +35,6 @@ def bring_back(world: World) -> None:
     device = SimDevice(disk)
     try:
         world.open_on(device, HeldSubmitter(device), [])
-    except (AcknowledgedDataLost, DirectoryRefused):
+    except AcknowledgedDataLost, DirectoryRefused:
         return
     raise Violation(f"a frame that was written over came back at byte {old.offset}, and counts")

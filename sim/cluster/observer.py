@@ -332,6 +332,6 @@ def _needs_rebuild(machine: Machine) -> bool:
     """Return whether an open would rebuild or refuse a machine's log (H-13)."""
     try:
         read_replica_log(SimDevice(machine.disk))
-    except (DirectoryRefused, AcknowledgedDataLost):
+    except DirectoryRefused, AcknowledgedDataLost:
         return True
     return False

@@ -149,7 +149,7 @@ class Operator:
             plan = plan_init(target.seeds, asked, bytes(16), self._machines[0].name)
             await carry_out(plan, partial(ask, timeout_s=timeout_s))
             await wait_for_primary(target, (), FIRST_EPOCH, self._loop.time() + timeout_s)
-        except (InitRefused, CommandFailed, NoAnswer):
+        except InitRefused, CommandFailed, NoAnswer:
             return False
         return True
 
@@ -176,7 +176,7 @@ class Operator:
                 names = first.name, second.name
                 await remove_members(target.pinned_to(view), view, names, timeout_s, self._grace())
                 self._is_shrinking = False
-            except (CannotJoin, CommandFailed):
+            except CannotJoin, CommandFailed:
                 first.marks.hit("shrink:again")
         self._witness.on_shrunk(first, second)
         for machine in (first, second):
@@ -193,7 +193,7 @@ class Operator:
             wanted, timeout_s = {m.name: m.address for m in moved}, self._random.choice(TIMEOUTS_S)
             try:
                 _, now = await record_addresses(self._target(), wanted, timeout_s, self._grace())
-            except (CannotJoin, CommandFailed):
+            except CannotJoin, CommandFailed:
                 moved[0].marks.hit("address:again")
                 continue
             self._witness.on_recorded(wanted, now.epoch)
@@ -259,7 +259,7 @@ class Operator:
                 timeout_s,
                 self._grace(),
             )
-        except (CannotJoin, CommandFailed, NoAnswer):
+        except CannotJoin, CommandFailed, NoAnswer:
             machine.marks.hit("replace:again")
             return False
         self._witness.on_replaced(machine, member, epoch)

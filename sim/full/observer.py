@@ -296,5 +296,5 @@ class EngineObserver(WorldWatcher):
         """Return what the disk knows, None where it is damaged or holds nothing yet."""
         try:
             return facts_of(SimDevice(self.world.disk), self._written)
-        except (AcknowledgedDataLost, DirectoryRefused, OSError):
+        except AcknowledgedDataLost, DirectoryRefused, OSError:
             return None  # It is damaged: then the opening has to say so.

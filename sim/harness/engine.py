@@ -219,7 +219,7 @@ class EngineHarness(WorldWatcher):
     def _facts(self) -> Facts | None:
         try:
             return facts_of(SimDevice(self.disk.clone()))
-        except (AcknowledgedDataLost, DirectoryRefused):
+        except AcknowledgedDataLost, DirectoryRefused:
             return None  # It is damaged: then the opening has to say so.
 
     def _closed_well(self, engine: Engine) -> None:

@@ -122,7 +122,7 @@ class _Run(StoreSeed):
                 self.marks.hit("checkpoint:taken")
             elif world.is_alive and not self._has_failed:
                 raise Violation("installing a checkpoint failed on a healthy disk")
-        except (sqlite3.Error, Violation):
+        except sqlite3.Error, Violation:
             if not self._is_excused:
                 raise
             world.volume.halt(None)
@@ -139,7 +139,7 @@ class _Run(StoreSeed):
             self._has_failed = False
             try:
                 self._do("open", self.world.open)
-            except (sqlite3.Error, Violation):
+            except sqlite3.Error, Violation:
                 if not self._is_excused:
                     raise
                 self.marks.hit("open:refused")

@@ -64,7 +64,7 @@ class AtMostOnceWorkload:
                 if place == "thread":
                     return await options.step(mail_in_thread, place, time_ms)
                 return await options.step(mail, place, time_ms)
-            except (StepInterrupted, fusee.RetriesExhausted):
+            except StepInterrupted, fusee.RetriesExhausted:
                 return INTERRUPTED
 
         @fusee.workflow

@@ -190,7 +190,7 @@ async def is_handled(runtime, request):
     """Return whether a handler has answered, with a result or with a refusal."""
     try:
         await OwnerTarget(runtime).call(request)
-    except (NoQuorum, Overloaded):  # It has waited in vain for someone to take it.
+    except NoQuorum, Overloaded:  # It has waited in vain for someone to take it.
         return False
     except FuseeError as error:
         return type(error) is not EngineError  # The receiver does not know the request.

@@ -244,7 +244,7 @@ class Program:
             try:
                 self.process.stdin.write(data)
                 self.process.stdin.flush()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 pass  # The host has ended, which the reader reports.
 
     def _read(self):

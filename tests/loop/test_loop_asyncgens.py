@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 LEGACY = CURRENT._replace(is_legacy=True)
 
 
-async def numbers(seen: list[str], name: str) -> AsyncGenerator[int, None]:
+async def numbers(seen: list[str], name: str) -> AsyncGenerator[int]:
     try:
         for number in range(3):
             yield number
@@ -209,7 +209,7 @@ def test_neither_python_nor_a_traceback_decides_when_a_generator_is_closed(
     assert seen == (at_once if semantics in closed_at_once_by else at_once[::-1])
 
 
-def made(seen: list[str]) -> AsyncGenerator[int, None]:
+def made(seen: list[str]) -> AsyncGenerator[int]:
     generator = numbers(seen, "it")
     return generator  # noqa: RET504 - a tracer keeps the variable
 
@@ -392,7 +392,7 @@ def test_ordinary_loops_are_followed_without_scanning_the_heap(
     seen: list[str] = []
     scans: list[object] = []
 
-    async def doubled() -> AsyncGenerator[int, None]:
+    async def doubled() -> AsyncGenerator[int]:
         async for number in numbers(seen, "inner"):
             yield 2 * number
 
@@ -432,7 +432,7 @@ def test_a_generator_ends_in_the_context_in_which_it_began() -> None:
     seen: list[str] = []
     tenant: ContextVar[str] = ContextVar("tenant")
 
-    async def pages() -> AsyncGenerator[int, None]:
+    async def pages() -> AsyncGenerator[int]:
         try:
             yield 1
         finally:
@@ -483,14 +483,14 @@ class Awaited:
 class Holder:
     """Has a generator that its user iterates over now and then."""
 
-    def __init__(self, generator: AsyncGenerator[int, None]) -> None:
+    def __init__(self, generator: AsyncGenerator[int]) -> None:
         self.generator = generator
 
 
 def test_a_generator_that_anybody_may_go_on_with_stays_open() -> None:
     seen: list[str] = []
 
-    async def slowly(generator: AsyncGenerator[int, None]) -> list[int]:
+    async def slowly(generator: AsyncGenerator[int]) -> list[int]:
         taken: list[int] = []
         async for number in generator:
             await asyncio.sleep(1)
@@ -504,7 +504,7 @@ def test_a_generator_that_anybody_may_go_on_with_stays_open() -> None:
             taken.append(number)
         return taken
 
-    async def inside() -> AsyncGenerator[int, None]:
+    async def inside() -> AsyncGenerator[int]:
         async for number in numbers(seen, "inside"):
             yield number
 
@@ -583,7 +583,7 @@ def test_pdb_gives_a_generator_no_name_after_it_was_told_to_continue(semantics: 
     commands = io.StringIO("continue\n")
     debugger = pdb.Pdb(stdin=commands, stdout=io.StringIO(), nosigint=True, readrc=False)
 
-    def stops() -> AsyncGenerator[int, None]:
+    def stops() -> AsyncGenerator[int]:
         generator = numbers(seen, "it")
         debugger.set_trace()
         return generator

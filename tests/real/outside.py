@@ -139,7 +139,7 @@ def _serve(listener: socket.socket, book: _Book) -> None:
             answers = book.enter(lines)
             try:
                 victim.sendall(b"".join(json.dumps(text).encode() + b"\n" for text in answers))
-            except (BrokenPipeError, ConnectionResetError):
+            except BrokenPipeError, ConnectionResetError:
                 continue  # It died, but what it said before may still be unread.
     book.close()
     _send(ended=book.count)

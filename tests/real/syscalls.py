@@ -33,7 +33,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.io.disk.write_methods import Method
@@ -51,7 +51,6 @@ WATCHED = "pwritev2,pwrite64,fsync,fdatasync,write,rename,renameat,renameat2,ope
 unlink,unlinkat,mkdir,fallocate,preadv2"
 _DURABLE = ("pwritev2", "pwrite64", "fdatasync", "fsync")
 JOBS = min(4, os.cpu_count() or 1)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -310,7 +309,7 @@ def spread(total: int, points: int) -> list[int]:
     return sorted({1 + round(i * (total - 1) / (points - 1)) for i in range(points)})
 
 
-def on_places(base: Path, items: Sequence[T], work: Callable[[Place, T], None]) -> None:
+def on_places[T](base: Path, items: Sequence[T], work: Callable[[Place, T], None]) -> None:
     """Do work on several places at once; whatever happens, they are closed."""
     places: SimpleQueue[Place] = SimpleQueue()
     made = [Place(base / f"worker-{number}") for number in range(JOBS)]

@@ -119,7 +119,7 @@ def _is_found(path, judge: Judge) -> bool:
     """Whether damage is found; without a word nothing may be missing."""
     try:
         facts, report = scan_disk(path)
-    except (AcknowledgedDataLost, DirectoryRefused):
+    except AcknowledgedDataLost, DirectoryRefused:
         return True
     if not report:
         judge.check_disk(facts)

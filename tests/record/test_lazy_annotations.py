@@ -42,7 +42,7 @@ def test_a_parameter_type_that_only_type_checkers_know_is_refused_by_name() -> N
 @in_loop
 async def test_a_class_may_be_defined_below_a_workflow() -> None:
     @workflow
-    async def echo(ctx: Context, order: Order) -> Order:  # noqa: F821
+    async def echo(ctx: Context, order: Order) -> Order:
         return order
 
     @dataclass
@@ -54,13 +54,13 @@ async def test_a_class_may_be_defined_below_a_workflow() -> None:
 
 
 def test_a_class_may_name_itself_and_be_defined_below_a_step() -> None:
-    async def first() -> Order:  # noqa: F821
+    async def first() -> Order:
         return Order(1, Order(2))
 
     @dataclass
     class Order:
         number: int
-        following: Order | None = None  # noqa: F821
+        following: Order | None = None
 
     codec = CallSignature(first, skip_first=False).result_codec
     assert codec.decode(codec.encode(Order(1, Order(2)))) == Order(1, Order(2))

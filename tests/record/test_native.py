@@ -111,7 +111,7 @@ def compare_seed(seed, in_model, config):
     clear_codec_cache()
     try:
         case = random_case(seed, in_model, **config)
-    except (SchemaError, TypeError):  # An old pydantic cannot build some of the models.
+    except SchemaError, TypeError:  # An old pydantic cannot build some of the models.
         return Counter()
     try:
         return compare(*case)

@@ -13,14 +13,13 @@ import threading
 import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager
-from typing import Any, ParamSpec
+from typing import Any
 from weakref import WeakSet
 
 import pytest
 
 from tests.support.waiting import until as until  # noqa: PLC0414 - tests import it from here
 
-P = ParamSpec("P")
 TIME_LIMIT_S = 300.0
 """No test here takes that long on the busiest machine, so this tells one that hangs."""
 DISK_JOBS = ("fusee-calibration", "fusee-finder", "fusee-segment", "fusee-store")
@@ -29,7 +28,7 @@ DISK_WAIT_S_MAX = 5.0
 _blocked: WeakSet[threading.Thread] = WeakSet()
 
 
-def in_loop(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
+def in_loop[**P](test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
     """Run a test on an event loop of its own."""
 
     @functools.wraps(test)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import selectors
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from fusee import Engine
 from fusee.base.limits import MIB
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.standalone import StandaloneBackend
     from fusee.sdk.workflow import Workflow
 
-T = TypeVar("T")
 
 WRITE_NS = 200_000
 """A fast disk, to which the engine writes inline."""
@@ -108,7 +107,7 @@ class LoopThreads(StepThreads):
         asyncio.get_running_loop().call_soon(self._work)
 
 
-def run_in_virtual_time(
+def run_in_virtual_time[T](
     work: Callable[[Engine], Awaitable[T]],
     path: Path,
     *workflows: Workflow[Any, Any],

@@ -19,15 +19,14 @@ import inspect
 import time
 from collections.abc import Awaitable, Callable
 from subprocess import Popen
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
-T = TypeVar("T")
 HANG_S = 240.0
 """A wait gives up before the time limit of its test, which could not say what it waited for."""
 _SHOWN_CHARACTERS_MAX = 2000
 
 
-async def until(
+async def until[T](
     probe: Callable[[], Awaitable[T] | T],
     accept: Callable[[T], object] = bool,
     *,
@@ -58,7 +57,7 @@ async def until(
         await asyncio.sleep(every_s)
 
 
-def wait_until(
+def wait_until[T](
     probe: Callable[[], T],
     accept: Callable[[T], object] = bool,
     *,

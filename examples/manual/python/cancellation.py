@@ -16,7 +16,7 @@ async def purchase(ctx: fusee.Context, item: str) -> str:
         payment = await ctx.step(charge, 990)
         undo.push_async_callback(lambda: insist.step(refund, payment))
         return await ctx.step(ship, item)
-    except (Exception, asyncio.CancelledError):
+    except Exception, asyncio.CancelledError:
         await asyncio.shield(undo.aclose())
         raise
 

@@ -27,7 +27,7 @@ async def payment(ctx: fusee.Context, cents: int) -> str:
 # begin from-temporal/reports
 class Reports(fusee.Interceptor):
     @contextmanager
-    def step(self, step: fusee.InterceptedStep) -> Generator[None, None, None]:
+    def step(self, step: fusee.InterceptedStep) -> Generator[None]:
         try:
             yield
         except Exception as error:

@@ -43,9 +43,9 @@ async def place_order(engine: fusee.Engine, order_id: str, order: Order) -> None
 async def outcome(engine: fusee.Engine, order_id: str) -> str:
     try:
         return await engine.get(checkout, order_id).result(timeout="2s")
-    except (fusee.WorkflowFailed, fusee.WorkflowTimedOut):
+    except fusee.WorkflowFailed, fusee.WorkflowTimedOut:
         return "failed"
-    except (fusee.WorkflowCancelled, fusee.WorkflowTerminated):
+    except fusee.WorkflowCancelled, fusee.WorkflowTerminated:
         return "stopped"
     except TimeoutError:
         return "in progress"
@@ -94,7 +94,7 @@ class Tenants(fusee.Interceptor):
             start.headers["tenant"] = name
 
     @contextmanager
-    def step(self, step: fusee.StepContext) -> Generator[None, None, None]:
+    def step(self, step: fusee.StepContext) -> Generator[None]:
         token = tenant.set(step.headers.get("tenant"))
         try:
             yield

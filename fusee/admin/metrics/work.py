@@ -46,11 +46,11 @@ class HistogramMetric(msgspec.Struct, frozen=True):
     labels: tuple[str, ...] = ()
 
 
-def _measured(read: Callable[[Measurements], Labelled[T]]) -> Callable[[Vitals], Labelled[T]]:
+def _measured[T](read: Callable[[Measurements], Labelled[T]]) -> Callable[[Vitals], Labelled[T]]:
     return lambda vitals: {} if vitals.measurements is None else read(vitals.measurements)
 
 
-def _single(read: Callable[[Measurements], T]) -> Callable[[Vitals], Labelled[T]]:
+def _single[T](read: Callable[[Measurements], T]) -> Callable[[Vitals], Labelled[T]]:
     return _measured(lambda measurements: {(): read(measurements)})
 
 

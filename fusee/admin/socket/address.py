@@ -54,7 +54,7 @@ def unbind_owner(dir_fd: int, name: str = SOCKET_FILE) -> None:
 
 
 @contextmanager
-def owner_address(directory: Path, name: str = SOCKET_FILE) -> Generator[str, None, None]:
+def owner_address(directory: Path, name: str = SOCKET_FILE) -> Generator[str]:
     """Yield the address to connect to. Raises `OSError` if the directory does not exist."""
     dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:

@@ -47,7 +47,7 @@ class OwnerClient:
         try:
             with owner_address(directory) as address:
                 _connect(connection, address, deadline)
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             connection.close()
             raise NoOwner(f"no process listens at {directory / SOCKET_FILE}") from None
         except BaseException:
@@ -117,7 +117,7 @@ def _connect(connection: socket.socket, address: str, deadline: float) -> None:
         connection.settimeout(max(deadline - time.monotonic(), 0.001))
         try:
             connection.connect(address)
-        except (BlockingIOError, TimeoutError):
+        except BlockingIOError, TimeoutError:
             # On UNIX sockets a full backlog is an error at once, whatever the timeout.
             if time.monotonic() >= deadline:
                 text = (

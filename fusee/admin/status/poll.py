@@ -279,7 +279,7 @@ async def _connect(
             return await asyncio.open_connection(
                 host, port, ssl=context, server_hostname=None if context is None else ""
             )
-        except (ssl.SSLError, ConnectionResetError):
+        except ssl.SSLError, ConnectionResetError:
             raise  # A process is listening here, so do not try other addresses.
         except OSError as error:
             errors.append(error)

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import click
 
@@ -19,7 +19,6 @@ from fusee.cli.host_config import config_defaults
 from fusee.runtime.archive_service import address_of
 from fusee.runtime.config import BACKUP, SETTINGS, BackupConfig
 
-F = TypeVar("F", bound=Callable[..., Any])
 _FILE = click.Path(path_type=Path)
 _OPTIONS = (
     click.option("--url", metavar="URL", help="The backup's location. [default: backup.url]"),
@@ -78,7 +77,7 @@ def _summary(archive: Archive) -> str:
         return str(error)
 
 
-def location_options(command: F) -> F:
+def location_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options that select an archive, and pass the result as `location`."""
 
     @functools.wraps(command)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def progress_bars(verb: str) -> Generator[Progress, None, None]:
+def progress_bars(verb: str) -> Generator[Progress]:
     """Yield a function that shows a bar for each stage, labelled with `verb` and its name."""
     with ExitStack() as current:
         shown = ""

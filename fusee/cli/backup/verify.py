@@ -93,7 +93,7 @@ def _uploaded_op(directory: Path, archive: Archive) -> int:
         report = Target(directory, ENGINE_WAIT_S).call(
             BackupRequest(), no_engine=no_engine_text(directory)
         )
-    except (CommandFailed, FuseeError, OSError):
+    except CommandFailed, FuseeError, OSError:
         return 0  # A verification must work when the engines are lost.
     # Another location may be a copy of the engine's backup, which is merely older.
     url = str(StoreAddress(report.url).directory or report.url).rstrip("/")

@@ -214,7 +214,7 @@ async def _compact_directory(directory: Path, trims_log: bool, timeout_s: float)
         try:
             with OwnerClient.connect(directory, min(timeout_s, SILENT_S_MAX)) as client:
                 return client.ask(request)
-        except (NoOwner, OwnerLost):
+        except NoOwner, OwnerLost:
             return None
 
     try:

@@ -55,7 +55,7 @@ def operator_name() -> str:
     """Return `user@host` of this command, which the group records in its view history."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # Containers run users without a name.
+    except KeyError, OSError:  # Containers run users without a name.
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()}"[:TEXT_MAX]
 

@@ -36,7 +36,7 @@ class Api:
             self._host = os.environ["KUBERNETES_SERVICE_HOST"]
             self._port = int(os.environ["KUBERNETES_SERVICE_PORT"])
             self._namespace = (_ACCOUNT / "namespace").read_text().strip()
-        except (KeyError, OSError):
+        except KeyError, OSError:
             text = (
                 "this command runs only in the pods of the Helm chart; see docs/run/kubernetes.md"
             )
@@ -80,7 +80,7 @@ def read_answer(response: http.client.HTTPResponse, request: str) -> Any:
     text = response.read().decode(errors="replace")
     try:
         reason = json.loads(text)["message"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         reason = f"{response.status} {visible(text.strip()[:_QUOTED_CHARS_MAX])}"
     asked = response.getheader("Retry-After", "").strip()
     retry_after_s = min(int(asked), _RETRY_AFTER_S_MAX) if asked.isdecimal() else 0

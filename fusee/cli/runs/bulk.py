@@ -247,7 +247,7 @@ class _Waiting(NamedTuple):
 
 
 @types.coroutine
-def _outcome_of(request: Request[T]) -> Generator[_Waiting, Callable[[], T], Callable[[], T]]:
+def _outcome_of[T](request: Request[T]) -> Generator[_Waiting, Callable[[], T], Callable[[], T]]:
     return (yield _Waiting(request))
 
 
@@ -261,7 +261,7 @@ def _resume(action: Coroutine[Any, Any, object], value: object) -> Any:
         return error
 
 
-def _complete(work: Coroutine[Any, Any, T]) -> T:
+def _complete[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends."""
     try:
         work.send(None)

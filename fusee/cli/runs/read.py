@@ -128,7 +128,7 @@ def _lacks_marker(target: Target, request: ReadItemsRequest, page: ItemPage) -> 
         return False
     try:
         first = target.call(msgspec.structs.replace(request, all_restarts=True)).entries[:1]
-    except (CommandFailed, FuseeError, OSError):
+    except CommandFailed, FuseeError, OSError:
         return False  # With --follow, the next request waits for an engine that has gone.
     return first != page.entries[:1] and any(e.offset <= offset_of(e.ordinal, 0) for e in first)
 

@@ -7,7 +7,7 @@ exists is used. If both exist, the user must choose with `--run`.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -18,11 +18,10 @@ if TYPE_CHECKING:
 
     from fusee.cli.target.caller import Target
 
-T = TypeVar("T")
 _RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)
 
 
-def resolve_and_ask(
+def resolve_and_ask[T](
     target: Target, text: str, ordinal: int | None, ask: Callable[[str, int | None], T]
 ) -> T:
     """Resolve `text` to an ID and a run number, and return the result of `ask` for them."""

@@ -97,7 +97,7 @@ def result_json(payload: bytes) -> str:
     text = text_of(payload)
     try:
         msgspec.json.decode(text, type=msgspec.Raw)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return msgspec.json.encode(text).decode()
     return text
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import click
 import msgspec
@@ -15,8 +15,6 @@ from fusee.base.errors import PayloadError
 from fusee.base.limits import PRIORITY_MAX
 from fusee.cli.options import NAME, TEXT, Seconds
 from fusee.sdk.queues import with_queue
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 _SECONDS_MAX = LATEST_US // 1_000_000
 _OPTIONS = (
@@ -90,7 +88,7 @@ _QUEUE_OPTIONS = (
 )
 
 
-def queue_options(command: F) -> F:
+def queue_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options of a queue to a command, and pass them as `queued`, a `RunOptions`."""
 
     @functools.wraps(command)
@@ -111,7 +109,7 @@ def queue_options(command: F) -> F:
     return cast("F", decorated)
 
 
-def run_options(command: F) -> F:
+def run_options[F: Callable[..., Any]](command: F) -> F:
     """Add these options to a command, and pass them as `options`, or None if there are none."""
 
     @functools.wraps(command)
@@ -160,7 +158,7 @@ def with_headers(options: RunOptions, texts: tuple[str, ...]) -> RunOptions:
 def _with_memo(options: RunOptions, text: str) -> RunOptions:
     try:
         return options.updated(memo=msgspec.json.decode(text, type=dict[str, Any]))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         problem = """expected a JSON object, such as '{"ticket": "T-7"}'"""
     except PayloadError as error:
         problem = str(error)

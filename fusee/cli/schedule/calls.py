@@ -62,7 +62,7 @@ class _TargetCaller:
             raise
 
 
-def call(
+def call[R](
     target: Target,
     make: Callable[[ScheduleClient], Coroutine[Any, Any, R]],
     *,

@@ -47,7 +47,6 @@ if TYPE_CHECKING:
 A = TypeVar("A", bound=Answer)
 R = TypeVar("R")
 T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 SETTLE_S = 5.0
 """How long a command waits for a directory that is being opened or closed."""
@@ -231,7 +230,7 @@ class Target(msgspec.Struct):
                 if holder is None:
                     try:
                         return self._without_owner(otherwise)
-                    except (DirectoryChanged, DirectoryLocked):
+                    except DirectoryChanged, DirectoryLocked:
                         if time.monotonic() >= deadline:
                             raise
             time.sleep(_RETRY_S)
@@ -285,7 +284,7 @@ class Target(msgspec.Struct):
             return owner.ask(request)
 
 
-def target_options(command: F) -> F:
+def target_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options that select a directory or group, and pass the result as `target`."""
 
     @functools.wraps(command)
@@ -313,7 +312,7 @@ def target_options(command: F) -> F:
     return cast("F", optional_dir_option(timeout_option(key_option(with_seed_flags(run)))))
 
 
-def _with_sender(request: requests.Request[R]) -> requests.Request[R]:
+def _with_sender[R](request: requests.Request[R]) -> requests.Request[R]:
     """Mark a request as external, and a change with the operator's name."""
     if request.changes:
         from fusee.client.actor import attributed  # A list does not need it (LI-1).
@@ -364,7 +363,7 @@ def _message_for(
             return call, messages.CallResult, lambda reply: request.result_of(reply.answer)
 
 
-def _checked(answer: Answer, expected: type[A]) -> A:
+def _checked[A: Answer](answer: Answer, expected: type[A]) -> A:
     if not isinstance(answer, expected):
         text = (
             f"the engine answered with {type(answer).__name__}; use the Fusee release that the"

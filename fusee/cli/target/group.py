@@ -8,7 +8,7 @@ import functools
 import os
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 import msgspec
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from fusee.runtime.config import ClusterConfig
     from fusee.wire.admin_messages import Answer, Question
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 REPLY_S_MAX = 30.0
 """The most that one request gets of a `--timeout` that covers a whole operation."""
@@ -165,7 +164,7 @@ def require_initialised(view: GroupView) -> GroupView:
     return view
 
 
-def group_options(command: F) -> F:
+def group_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options that select a group, and pass the result to the command as `target`."""
 
     @functools.wraps(command)
@@ -185,14 +184,14 @@ def _target_on_this_host(directory: Path | None, tls: Tls | None) -> GroupTarget
     """Return the members that the directory knows, or else those of the configuration."""
     try:
         return _target_in(require_directory(directory), tls)
-    except (CommandFailed, DirectoryRefused, OSError):
+    except CommandFailed, DirectoryRefused, OSError:
         cluster = None if is_on_command_line("directory") else config_defaults().cluster
         if cluster is None:
             raise
         return GroupTarget(addresses_of(cluster), tls, cluster.me)
 
 
-def seeded_options(command: F) -> F:
+def seeded_options[F: Callable[..., Any]](command: F) -> F:
     """Like `group_options`, but without `--dir`. `target` may have no seeds."""
 
     @functools.wraps(command)
@@ -204,7 +203,7 @@ def seeded_options(command: F) -> F:
     return cast("F", _seed_options(run))
 
 
-def _seed_options(command: F) -> F:
+def _seed_options[F: Callable[..., Any]](command: F) -> F:
     @functools.wraps(command)
     def run(
         *args: Any,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller
     from fusee.record.encryption.cipher import Cipher
-
-R = TypeVar("R")
 
 
 def temporary_engine(directory: Path, cipher: Cipher | None) -> Engine:
@@ -41,7 +39,9 @@ def temporary_engine(directory: Path, cipher: Cipher | None) -> Engine:
     )
 
 
-def with_engine(directory: Path, cipher: Cipher | None, use: Callable[[Caller], Awaitable[R]]) -> R:
+def with_engine[R](
+    directory: Path, cipher: Cipher | None, use: Callable[[Caller], Awaitable[R]]
+) -> R:
     """Open the directory without any code, let `use` send requests that need none, and close it."""
     engine = temporary_engine(directory, cipher)
 

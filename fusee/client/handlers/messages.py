@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from msgspec.structs import astuple, replace
 
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.client.nan_check import Message
 
-T = TypeVar("T")
 
 FINISHING_WAIT_S = 25.0
 """How long a signal waits for a finishing run that no timer ends. A retrying caller gives up after
@@ -222,7 +221,7 @@ async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> boo
     return bool(signalled.difference)
 
 
-async def _send_signal(
+async def _send_signal[T](
     local: LocalDispatcher, workflow_id: str, send: Callable[[], T], *, may_start: bool
 ) -> T:
     """Like `call_or_refuse`, but wait while the run is finishing and cannot read it (SG-8)."""

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from types import MethodType
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from msgspec.structs import astuple, replace
 
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from fusee.engine.reports.list_types import RunCount, RunPage
     from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
 
-T = TypeVar("T")
 
 REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
 """An answer waits this long for a replay, to report a hold or what the code waits for."""
@@ -64,7 +63,7 @@ async def missing_run(
     return error
 
 
-async def read_run(
+async def read_run[T](
     local: LocalDispatcher,
     workflow_id: str,
     ordinal: int | None,

@@ -181,7 +181,7 @@ def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int
     """Return a warning if a run that did not complete may have had effects, else ""."""
     try:
         records = list(islice(newest_records(before), _SEARCHED_RECORDS_MAX))
-    except (msgspec.MsgspecError, UnicodeDecodeError):  # A damaged journal must not stop a start.
+    except msgspec.MsgspecError, UnicodeDecodeError:  # A damaged journal must not stop a start.
         records = []
     is_whole = 0 < len(records) < _SEARCHED_RECORDS_MAX
     names = dict.fromkeys(

@@ -31,7 +31,7 @@ def read_links(run: RunState | FinishedRun, decoder: JournalDecoder | None = Non
     try:
         for records in records_of(run, decoder):
             links.add(records)
-    except (msgspec.MsgspecError, UnicodeDecodeError, KeyError):
+    except msgspec.MsgspecError, UnicodeDecodeError, KeyError:
         links.unsent.clear()
     links.loaded_to = next(reversed(links.unsent), 0)
     return links

@@ -138,7 +138,7 @@ def receive(core: Core, workflow_id: str, message: AnyMessage, delivery: Deliver
         if isinstance(refused.error, NotPrimary):  # Another fleet must take it (FL-2).
             raise
         return refused_with(refused.error)
-    except (KeyMissing, DecodeError, RunStoreDamaged):
+    except KeyMissing, DecodeError, RunStoreDamaged:
         raise  # A problem of this engine must not become the operation's outcome.
     except FuseeError as error:
         return refused_with(error)

@@ -151,7 +151,7 @@ def _close_policy(core: Core, parent: RunState, call: OpRef) -> int | None:
 def _recorded_policy(run: RunState | FinishedRun, call: OpRef) -> int | None:
     try:
         turns = records_of(run)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return None  # A damaged journal of the parent must not stop the child.
     for records in turns:
         for record in records:

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import chain, islice
 from operator import attrgetter, itemgetter
-from typing import TypeVar
 from zlib import crc32
 
 import msgspec
@@ -168,7 +167,6 @@ def request_tag(request_id: bytes) -> int:
     return int.from_bytes(request_id[:4])
 
 
-T = TypeVar("T")
 PACED_ROWS = 16
 GROUPS_AT_ONCE = 100
 """This many groups, or `PACED_ROWS` rows, take about 150 µs."""
@@ -180,7 +178,7 @@ def no_pause() -> None:
     """Do not pause."""
 
 
-def paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
+def paced[T](items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
     """Iterate over items, and call `pause` after every `PACED_ROWS` of them.
 
     The store is written in a background thread. Without pauses it would keep the GIL for 5 ms at a
@@ -189,7 +187,7 @@ def paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
     return chain.from_iterable(_pieces(iter(items), pause))
 
 
-def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
+def _pieces[T](items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
     while piece := list(islice(items, PACED_ROWS)):
         yield piece
         if len(piece) == PACED_ROWS:

@@ -208,7 +208,7 @@ def _error_of(failure: bytes) -> BriefError:
 def _records_in(turn: bytes | memoryview | msgspec.Raw) -> list[StoredRecord]:
     try:
         return decode_records(turn)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return []  # A damaged journal holds its run, and must not stop the store.
 
 

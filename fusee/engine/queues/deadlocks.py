@@ -139,7 +139,7 @@ class DeadlockFinder:
         if not isinstance(node, Bound):
             try:
                 return self._wait_of_run(node)
-            except (RunStoreDamaged, msgspec.MsgspecError, UnicodeDecodeError):
+            except RunStoreDamaged, msgspec.MsgspecError, UnicodeDecodeError:
                 return _FREE  # Whoever needs the run reports the damage.
         if (queue := self._queues.get(node.queue)) is None:
             return _FREE

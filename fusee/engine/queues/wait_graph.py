@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from fusee.journal.pieces import Scan
 
-N = TypeVar("N", bound=Hashable)
 
-
-class Wait(NamedTuple, Generic[N]):
+class Wait[N: Hashable](NamedTuple):
     """What one node waits for. It is blocked if at least `needed` of the nodes in `on` are."""
 
     on: tuple[N, ...] = ()
@@ -27,7 +25,9 @@ class Wait(NamedTuple, Generic[N]):
     """Differs if the node has gone on, and now waits for the same nodes again."""
 
 
-def find_blocked(roots: Sequence[N], wait_of: Callable[[N], Wait[N]]) -> Scan[dict[N, Wait[N]]]:
+def find_blocked[N: Hashable](
+    roots: Sequence[N], wait_of: Callable[[N], Wait[N]]
+) -> Scan[dict[N, Wait[N]]]:
     """Return the blocked nodes that can be reached from the roots, each with its wait.
 
     This stops asking about what a node waits for as soon as that node is known to be free.
@@ -57,7 +57,7 @@ def find_blocked(roots: Sequence[N], wait_of: Callable[[N], Wait[N]]) -> Scan[di
     return {node: wait for node, wait in waits.items() if spare[node] >= 0}
 
 
-def cycles_in(blocked: Mapping[N, Wait[N]]) -> Iterator[list[N]]:
+def cycles_in[N: Hashable](blocked: Mapping[N, Wait[N]]) -> Iterator[list[N]]:
     """Yield cycles that share no node. Every blocked node waits for one of them."""
     seen: set[N] = set()
     for first in blocked:

@@ -94,5 +94,5 @@ def _decode_memo(memo: bytes) -> dict[str, Any]:
     """Return a memo, or an empty one if its bytes are not a JSON object."""
     try:
         return msgspec.json.decode(memo, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return {}

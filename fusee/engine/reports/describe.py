@@ -299,7 +299,7 @@ def status_word(status: Status | None) -> RunStatus:
 
 def describe(
     run: RunState | FinishedRun,
-    limits: "JournalLimits | None" = None,
+    limits: JournalLimits | None = None,
     table: RunTable | None = None,
     corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
@@ -338,7 +338,7 @@ def describe_history(
     run: RunState | FinishedRun,
     history: History,
     turns: Sequence[Sequence[AnyRecord]],
-    limits: "JournalLimits | None",
+    limits: JournalLimits | None,
     corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
     """Return the description of a run whose records are decoded already, and in real time."""
@@ -440,7 +440,7 @@ def _state(
     return OpenState.ACTIVE if steps else OpenState.WAITING
 
 
-def _failure_reader(*chars_max: int) -> "FailureReader":
+def _failure_reader(*chars_max: int) -> FailureReader:
     from fusee.record.failure.report import FailureReader  # A late import (LI-1).
 
     return FailureReader(*chars_max)
@@ -468,7 +468,7 @@ def _failed_attempts(history: History, turns: Sequence[Sequence[AnyRecord]]) -> 
 
 
 def failed_attempt(
-    record: AttemptFailed | Completed, name: str, reader: "FailureReader", error_chars_max: int
+    record: AttemptFailed | Completed, name: str, reader: FailureReader, error_chars_max: int
 ) -> FailedAttempt:
     """Return an attempt that is retried, or the one whose failure is its operation's outcome."""
     if isinstance(record, AttemptFailed):

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
 from fusee.engine.reports.control_info import ControlEvent
 from fusee.engine.reports.describe import RunListRow
-
-T = TypeVar("T")
 
 PAGE_RUNS = 100
 """The default number of runs in one page of a list."""
@@ -42,7 +40,7 @@ class RunPage(msgspec.Struct, frozen=True):
     cursor: str | None = None
 
 
-def _on_total(operation: Callable[[int, Any], T]) -> Callable[[RunCount, RunCount | float], T]:
+def _on_total[T](operation: Callable[[int, Any], T]) -> Callable[[RunCount, RunCount | float], T]:
     """Return a method that applies an operator to a count's total and to a number or a count."""
 
     def method(self: RunCount, other: RunCount | float) -> T:

@@ -55,7 +55,7 @@ def state_of(run: RunState) -> ControlState:
         return replace(history.control or ControlState())
     try:
         return read_control(records_of(run))
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return ControlState()  # A damaged journal must not stop the engine.
 
 

@@ -106,7 +106,7 @@ class HiddenRuns:
             self._table.delete(runs[0].workflow_id, ordinal, self._log.committed_op)
 
 
-def record_in(run: RunState | FinishedRun | None, kind: type[R]) -> R | None:
+def record_in[R: "HiddenRecord"](run: RunState | FinishedRun | None, kind: type[R]) -> R | None:
     """Return the record of a hidden run, or None if there is no run."""
     records = [] if run is None else records_of(run)[0]
     return next((record for record in records if isinstance(record, kind)), None)

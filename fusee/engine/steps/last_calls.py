@@ -11,16 +11,14 @@ attempts. All of this needs only the name in each poll, so it protects step work
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from fusee.wire.calls import Offer, StepPoll
 
-T = TypeVar("T")
-
 
 @dataclass(slots=True)
-class _Queue(Generic[T]):
+class _Queue[T]:
     """The last calls of one step of one pool that wait, oldest first."""
 
     waiting: dict[T, None]
@@ -30,7 +28,7 @@ class _Queue(Generic[T]):
     """For how long step workers have been drained without taking a last call."""
 
 
-class LastCalls(Generic[T]):
+class LastCalls[T]:
     """The last calls that wait, and the step workers that they keep from other attempts."""
 
     def __init__(self, ticks_max: int) -> None:

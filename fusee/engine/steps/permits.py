@@ -18,7 +18,7 @@ from bisect import bisect_left, insort
 from collections import OrderedDict
 from heapq import heapify, heappop, heappush
 from itertools import count
-from typing import TYPE_CHECKING, Generic, Literal, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 import msgspec
 
@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from fusee.record.kinds import LimitRule
-
-W = TypeVar("W")
 
 
 class LimitUse(NamedTuple):
@@ -216,7 +214,7 @@ class _Lane:
         """How the first waiter has fared, if it needs several buckets and has had to wait."""
 
 
-class PermitTable(Generic[W]):
+class PermitTable[W]:
     """Hands out permits to waiters of the type `W`. Not thread-safe.
 
     Args:

@@ -113,7 +113,7 @@ def _unread_names(run: RunState) -> list[str]:
         return []  # It has only its start and its end.
     try:
         received, consumed, _ = read_signals(run)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return []  # A damaged journal must not stop the engine.
     names = [signal.name for number, signal in received.items() if number not in consumed]
     uncopied = 0 if run.continues is None else run.continues.unread - len(received)

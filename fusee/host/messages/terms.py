@@ -56,7 +56,7 @@ class Error(msgspec.Struct, omit_defaults=True):
     message: str = msgspec.field(default_factory=str)
     stack: str | None = None
     data: Raw = NO_VALUE
-    cause: "Error | None" = None
+    cause: Error | None = None
     exact: bool = False
     """From the program: `data` is the application's own, so workflow code gets it without masks."""
 

@@ -303,7 +303,7 @@ def _parsed(value: bytes) -> object:
     """Return a value in a form in which the order of its keys does not count."""
     try:
         return msgspec.json.decode(value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return value
 
 

@@ -208,5 +208,5 @@ def _shown(given: object) -> Any:
     try:
         text = msgspec.json.encode(given, enc_hook=plain, order="deterministic")
         return msgspec.json.decode(text)
-    except (TypeError, ValueError, RecursionError, OverflowError):
+    except TypeError, ValueError, RecursionError, OverflowError:
         return None

@@ -230,7 +230,7 @@ def _adapt_manager(cls: Any) -> None:
         await target.connect()
         try:
             await _step("mcp.connect", probe, _name_of(target))
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             if manager.connect_in_parallel:  # Otherwise the manager cleans up.
                 await target.cleanup()
             raise

@@ -231,7 +231,7 @@ class _Request:
         try:
             async with limit:
                 record = await self._ask(instructions, input, rest)
-        except (fusee.FuseeError, fusee.RetryAfter, fusee.NonRetryable):
+        except fusee.FuseeError, fusee.RetryAfter, fusee.NonRetryable:
             raise
         except Exception as error:
             if time_limit and limit.expired():

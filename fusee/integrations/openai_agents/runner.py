@@ -13,7 +13,7 @@ import dataclasses
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from weakref import WeakKeyDictionary
 
 from agents import (
@@ -48,7 +48,6 @@ from fusee.integrations.openai_agents.tools import (
 )
 from fusee.integrations.openai_agents.tracing import filter_replays
 
-AgentT = TypeVar("AgentT", bound=Agent[Any])
 AnyLimit = fusee.Limit | fusee.RateLimit
 
 _OPTIONS = "_fusee_options"
@@ -64,7 +63,7 @@ _NO_TIMER = ModelSettings(timeout=1e12)
 _HOOKS = tuple(name for name in dir(RunHooks()) if name.startswith("on_"))
 
 
-def durable(
+def durable[AgentT: Agent[Any]](
     agent: AgentT,
     *,
     tokens: fusee.Stream[str] | None = None,

@@ -81,7 +81,7 @@ def _takes_wrapper(session: Session) -> bool:
     names = ("get_items", "add_items", "pop_item", "clear_session")
     try:
         return all("wrapper" in inspect.signature(getattr(session, n)).parameters for n in names)
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         return False
 
 

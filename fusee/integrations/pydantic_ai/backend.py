@@ -107,7 +107,7 @@ def _check_result_type(tool: str, function: Callable[..., Any]) -> None:
             f"Fusee cannot record the result of the tool {tool!r}, so it does not call the tool. "
             "Return data that Pydantic can serialize, such as a dataclass or a model."
         ) from error
-    except (NameError, TypeError):
+    except NameError, TypeError:
         pass  # The result itself is still checked.
 
 

@@ -280,7 +280,7 @@ async def _write_text(
                 case _:
                     pass
             yield event
-    except (Exception, asyncio.CancelledError):
+    except Exception, asyncio.CancelledError:
         if has_written:
             with suppress(Exception):  # The request's own error matters more.
                 await tokens.write("")

@@ -122,7 +122,7 @@ def recall(directory: Path, identity: DiskIdentity) -> Calibration | str:
         return f"{CALIBRATION_FILE} cannot be read ({error.strerror})"
     try:
         calibration = msgspec.json.decode(data, type=Calibration)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return f"{CALIBRATION_FILE} is damaged or from another version"
     if calibration.format != FORMAT or encode(calibration) != data:
         return f"{CALIBRATION_FILE} is damaged or from another version"

@@ -140,7 +140,7 @@ class Directory:
 
 
 @contextmanager
-def locked_for_reading(path: Path) -> Generator[None, None, None]:
+def locked_for_reading(path: Path) -> Generator[None]:
     """Hold a directory's lock while it is read, without changing or creating any file.
 
     Raises `DirectoryLocked` if it is open. A backup copy may have no lock file.
@@ -206,7 +206,7 @@ def read_holder(lock_fd: int) -> LockHolder | None:
     try:
         data = os.pread(lock_fd, _HOLDER_BYTES_MAX, 0)
         return msgspec.json.decode(data, type=LockHolder)
-    except (msgspec.DecodeError, UnicodeDecodeError, OSError):
+    except msgspec.DecodeError, UnicodeDecodeError, OSError:
         # The file is empty, half written or foreign. Only the lock itself matters.
         return None
 

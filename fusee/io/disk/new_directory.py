@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.disk.calibration import calibrate
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-T = TypeVar("T")
 UNFINISHED = ".unfinished"
 
 
@@ -30,7 +29,7 @@ def check_new(path: Path) -> None:
         raise DirectoryRefused(f"{path} already exists; choose a path that does not")
 
 
-def create_directory(path: Path, fill: Callable[[FileDevice], T]) -> T:
+def create_directory[T](path: Path, fill: Callable[[FileDevice], T]) -> T:
     """Create a directory with the files that `fill` writes, and return the result of `fill`.
 
     Raises `DirectoryRefused`, also for an OSError from `fill`, or `DirectoryLocked` while another
@@ -47,7 +46,7 @@ def create_directory(path: Path, fill: Callable[[FileDevice], T]) -> T:
         ) from error
 
 
-def _create(path: Path, fill: Callable[[FileDevice], T]) -> T:
+def _create[T](path: Path, fill: Callable[[FileDevice], T]) -> T:
     make_directory(path.parent)
     unfinished = path.with_name(path.name + UNFINISHED)
     directory = Directory.acquire(unfinished)

@@ -42,7 +42,7 @@ def _load() -> Callable[[int, int, int], None] | None:
 
         # Only the flush takes long enough to be worth releasing the GIL.
         quick, msync = ctypes.PyDLL(None), ctypes.CDLL(None, use_errno=True).msync
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     word, number = ctypes.c_ssize_t, ctypes.c_int
     quick.mmap.argtypes, quick.mmap.restype = (word, word, number, number, number, word), word

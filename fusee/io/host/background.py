@@ -7,14 +7,13 @@ import functools
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
 
 
-T = TypeVar("T")
 END_S_MAX = 5.0
 """How long a cancelled wait blocks for the work to end. Work on a hung disk never ends."""
 BREAKS_MAX = 100
@@ -27,7 +26,7 @@ class StillWorking(Exception):
     """The wait was cancelled, but the work could not be interrupted and is still running."""
 
 
-async def run_in_background(
+async def run_in_background[T](
     work: Callable[[], T],
     name: str,
     start_short_job: Callable[[Callable[[], None], str], BackgroundJob],

@@ -92,7 +92,7 @@ def _digest_of(root: str, packages: frozenset[str]) -> bytes | None:
             root, folders, (".py",), lambda name: name in packages or _is_package(root, name)
         )
         return digest_of_files(root, sorted(modules) + names)
-    except (OSError, UnknownBuild):
+    except OSError, UnknownBuild:
         return None
 
 

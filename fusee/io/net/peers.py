@@ -385,7 +385,7 @@ class Peers:
                     server_hostname="" if self._tls is not None else None,
                 )
                 return
-            except (ssl.SSLError, ConnectionResetError):
+            except ssl.SSLError, ConnectionResetError:
                 raise  # The address accepted the connection, and the handshake failed.
             except OSError:
                 if address == addresses[-1]:

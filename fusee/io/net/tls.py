@@ -286,7 +286,7 @@ def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, Chain]:
 def _are_usable(files: TlsFiles) -> bool:
     try:
         _load(files)
-    except (TlsRefused, OSError):
+    except TlsRefused, OSError:
         return False
     return True
 

@@ -7,7 +7,7 @@ then finds.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -51,10 +51,9 @@ if TYPE_CHECKING:
     from fusee.log.segment import Fill
     from fusee.log.segment_writer import SegmentPlan
 
-    Saving = Generator[tuple[int, bytes], None, "T"]
+    type Saving[T] = Generator[tuple[int, bytes], None, T]
     """Yields the offset and content of each copy. Each must be durable before the next."""
 
-T = TypeVar("T")
 _SEQ_BEFORE_FIRST = 1
 """The local_seq of the first segment's fill. 0 is unused, so that no tag is all zeros."""
 _STORE = re.compile(r"runs(-[0-9]+)?\.db")
@@ -159,7 +158,7 @@ def superblock_writes(
     return stored
 
 
-def _write_here(device: Device, steps: Saving[T]) -> T:
+def _write_here[T](device: Device, steps: Saving[T]) -> T:
     while True:
         try:
             offset, data = next(steps)

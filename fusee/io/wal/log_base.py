@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import errno
 from contextlib import suppress
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped, StorageFull
 from fusee.io.wal.files import is_storage_low, make_segment
@@ -27,10 +27,8 @@ if TYPE_CHECKING:
     from fusee.log.segment_writer import SegmentPlan
     from fusee.log.superblock import Superblock, SuperblockVersion
 
-W = TypeVar("W", bound=SegmentWriter)
 
-
-class WriteAheadLog(Generic[W]):
+class WriteAheadLog[W: SegmentWriter]:
     """An open log. Use it on the owner's thread; only `carry_out` may run on another."""
 
     def __init__(

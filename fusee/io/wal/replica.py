@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -51,11 +51,8 @@ if TYPE_CHECKING:
     from fusee.vr.reconfig.members import MemberTable
 
     Done = Callable[[BaseException | None], None]
-    Steps = Generator[tuple[str, int, memoryview] | None, None, None]
+    Steps = Generator[tuple[str, int, memoryview] | None]
     """Yields writes, each of which must be durable before the next. None waits for a segment."""
-
-
-T = TypeVar("T")
 
 
 class DurableLog(NamedTuple):
@@ -528,7 +525,7 @@ class ReplicaLog(QueuedLog):
             yield from self._save(msgspec.structs.replace(superblock, segment_max=number))
 
 
-def _to_superblock(
+def _to_superblock[T](
     writes: Generator[tuple[int, bytes], None, T],
 ) -> Generator[tuple[str, int, memoryview], None, T]:
     """Yield the writes of superblock copies as the steps of a duty, and return their result."""

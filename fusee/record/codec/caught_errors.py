@@ -8,7 +8,7 @@ exception should raise it, and other senders must not choose a class to instanti
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, get_args
 
 import msgspec
 
@@ -22,7 +22,6 @@ from fusee.record.failure.encode import encode_caught
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 ERROR_MARK = b'{"$fusee":["error",'
 """Every payload that holds an exception contains these bytes."""
 
@@ -42,12 +41,12 @@ class _ErrorPlan(Plan):
 _ERRORS = _ErrorPlan("Exception", OBJECT)
 
 
-def with_errors(function: Callable[[Any], T], value: Any) -> T:
+def with_errors[T](function: Callable[[Any], T], value: Any) -> T:
     """Call a writer or a reader, for which a value without annotation may be an exception."""
     return _call_with(_ERRORS, function, value)
 
 
-def _call_with(plan: Plan | None, function: Callable[[Any], T], value: Any) -> T:
+def _call_with[T](plan: Plan | None, function: Callable[[Any], T], value: Any) -> T:
     token = error_plan.set(plan)
     try:
         return function(value)

@@ -40,7 +40,7 @@ def differ_only_in_defaults(
     try:
         old, new = (plain_tree(msgspec.json.decode(one or b"{}")) for one in (recorded, passed))
         return _objects_match(fields, old, new) if fields else _match(Any, old, new)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

@@ -42,7 +42,7 @@ def difference_of(
             return Difference.OTHER
         if _adds_only_empty_fields(old, new) or _adds_only_empty_fields(new, old):
             return Difference.EMPTY_FIELDS
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         pass
     return Difference.OTHER
 

@@ -9,7 +9,7 @@ Only values that need details get the tag, and only from format level 3 on.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
@@ -20,7 +20,6 @@ from fusee.record.encryption.turns import Unreadable
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 KEY = "$fusee"
 MARK = b'"$fusee"'
 """Every payload that holds a tag of any kind contains these bytes."""
@@ -71,7 +70,7 @@ def require_ordinary_values(refusal: str) -> None:
         raise PlanError(refusal)
 
 
-def without_ordinary_values(function: Callable[..., T], *args: Any) -> T:
+def without_ordinary_values[T](function: Callable[..., T], *args: Any) -> T:
     """Call a writer as below level 7, because the code can recreate what that refuses."""
     return call_at_level(min(write_level(), _EXACT_LEVEL), function, *args)
 
@@ -115,7 +114,7 @@ def plain_payload(payload: bytes) -> bytes:
         return payload
     try:
         return msgspec.json.encode(plain_tree(msgspec.json.decode(payload)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return payload
 
 
@@ -125,7 +124,7 @@ def without_whole_marks(payload: bytes) -> bytes:
         return payload
     try:
         return msgspec.json.encode(_unmarked(parse_with_digits(payload)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return payload
 
 
@@ -160,7 +159,7 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
         return is_same_json(recorded, given)
     try:
         return _sorted(recorded) == _sorted(plain_payload(given))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 
@@ -179,7 +178,7 @@ def is_same_json(one: bytes, other: bytes) -> bool:
         return True
     try:
         return rounded(one) == rounded(other)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 
@@ -187,7 +186,7 @@ def differ_only_in_order(one: bytes, other: bytes) -> bool:
     """Return whether two payloads are equal but for the order of the keys of their objects."""
     try:
         return len(one) == len(other) and _sorted(one) == _sorted(other)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

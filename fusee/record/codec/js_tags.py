@@ -28,7 +28,7 @@ def for_python(payload: bytes) -> bytes:
         return payload
     try:
         value = _without(parse_with_digits(payload))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return payload  # Its reader reports that.
     return b"" if value is None else msgspec.json.encode(value)
 

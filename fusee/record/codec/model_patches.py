@@ -288,7 +288,7 @@ def _is_large(data: Any) -> bool:
         return False
     try:
         return len(write(data)) > SMALL_PATCH_BYTES
-    except (TypeError, ValueError):  # It holds objects, so pydantic has read it by an annotation.
+    except TypeError, ValueError:  # It holds objects, so pydantic has read it by an annotation.
         return False
 
 

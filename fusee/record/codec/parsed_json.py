@@ -62,7 +62,7 @@ def rewrite_wide(plan: Plan, data: bytes) -> bytes | None:
         if is_too_deep(value):
             return None
         payload = write(value)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+    except msgspec.MsgspecError, ValueError, RecursionError:
         return None
     return None if may_have_tag(payload) else payload
 
@@ -71,7 +71,7 @@ def rewrite_wide(plan: Plan, data: bytes) -> bytes | None:
 def _decoder_of(plan: Plan) -> Callable[[bytes], Any] | None:
     try:
         return msgspec.json.Decoder(_type_of(plan, _TUPLE_DEPTH)).decode
-    except (NotSimple, TypeError):
+    except NotSimple, TypeError:
         return None
 
 

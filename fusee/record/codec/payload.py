@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import cache, lru_cache, partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -52,7 +52,6 @@ if TYPE_CHECKING:
     _Lower = Callable[[Any], Any]
     _Read = Callable[[bytes | memoryview], Any]
 
-T = TypeVar("T")
 _OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
 
@@ -228,7 +227,7 @@ def register_classes(annotation: Any, *, where: str) -> None:
         raise EncodeError(f"{where}: {error}") from error
 
 
-def register_type(
+def register_type[T](
     cls: type[T],
     *,
     encode: Callable[[T], Any],

@@ -139,7 +139,7 @@ def decoder_of(
         return msgspec.json.Decoder(
             Any if plan is ANY else annotation, strict=is_strict, dec_hook=_read_custom
         )
-    except (TypeError, NotImplementedError):  # The latter for a choice beyond 64 bits.
+    except TypeError, NotImplementedError:  # The latter for a choice beyond 64 bits.
         return None
 
 

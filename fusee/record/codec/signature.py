@@ -906,7 +906,7 @@ def signature_of(fn: Callable[..., Any], *, follow_wrapped: bool = True) -> insp
 def _signature_of(fn: Any, skip_first: bool, *, follow_wrapped: bool = True) -> inspect.Signature:
     try:
         signature = signature_of(fn, follow_wrapped=follow_wrapped)
-    except (ValueError, TypeError):  # Some builtins and proxies have no signature.
+    except ValueError, TypeError:  # Some builtins and proxies have no signature.
         signature = inspect.signature(lambda *args, **kwargs: None)
     parameters = list(signature.parameters.values())
     if skip_first and parameters and parameters[0].kind in _POSITIONAL:

@@ -68,7 +68,7 @@ def restore_zone(moment: datetime, details: Details) -> datetime:
         return moment
     try:
         zone = zone_info_class()(details["zone"])
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         raise PlanError(
             f"the time zone {details['zone']!r:.80} is not known on this machine; install tzdata"
         ) from None

@@ -53,7 +53,7 @@ def brief_errors(failure: bytes) -> list[BriefError]:
     """
     try:
         first = msgspec.json.decode(failure, type=ExceptionRecord)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return []
     found = list(_walk(first))
     telling = [one for one in found if not one.group and one.type != _RETRIES_EXHAUSTED]

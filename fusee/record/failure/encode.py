@@ -101,7 +101,7 @@ def raise_site(data: bytes) -> str:
     """Return where the first cause of a failure was raised: "file:line in function", or ""."""
     try:
         outermost = record = msgspec.json.decode(data, type=ExceptionRecord)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return ""
     related, site = {one.number: one for one in outermost.related}, ""
     while True:

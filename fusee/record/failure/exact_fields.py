@@ -65,7 +65,7 @@ def stack_and_data(notes: Iterable[str]) -> tuple[str | None, msgspec.Raw | None
 def _json_in(text: str) -> msgspec.Raw | None:
     try:
         return msgspec.json.decode(text, type=msgspec.Raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None  # The record has cut it, or Python code has added the note.
 
 

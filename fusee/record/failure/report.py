@@ -58,7 +58,7 @@ class FailureReader:
         try:
             record = _read(payload)
             self._records = _by_number(record)
-        except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        except msgspec.MsgspecError, UnicodeError, RecursionError:
             return None
         self._left = room = min(self._total_left, FAILURE_CHARS_MAX)
         failure = self._failure(record, (record.number,))

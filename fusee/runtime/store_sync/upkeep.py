@@ -47,7 +47,7 @@ class StoreUpkeep:
         try:
             used_bytes = self._index.used_bytes()
             return usage_of(self._place, used_bytes, is_compacting=self.compactor.is_running)
-        except (RunStoreDamaged, OSError):
+        except RunStoreDamaged, OSError:
             return None
 
     def compact(self, request_id: str, op: int) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -27,13 +27,12 @@ if TYPE_CHECKING:
     from fusee.record.codec.payload import Codec
     from fusee.sdk.activation import Activation
 
-T = TypeVar("T")
 _WHERE = "the output of an agent"
 _COUNTS = WeakKeyDictionary[object, Counter[bytes]]()
 """For each workflow's loop, how often its code has validated each answer."""
 
 
-def recorded_output(answer: object, output: T, annotation: Any = None) -> T:
+def recorded_output[T](answer: object, output: T, annotation: Any = None) -> T:
     """Return an agent's output as its run first got it. Outside workflow code, return `output`.
 
     `answer` is what the framework has validated, as JSON text or as plain values.

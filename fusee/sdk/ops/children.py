@@ -46,7 +46,6 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 T = TypeVar("T")
-C = TypeVar("C", bound="Child[Any]")
 
 ClosePolicyName = Literal["terminate", "cancel", "abandon"]
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
@@ -288,7 +287,7 @@ def default_child_id(activation: Activation) -> str:
     return parent + call
 
 
-def call_child(
+def call_child[R](
     activation: Activation,
     workflow: Workflow[Any, R],
     workflow_id: str,
@@ -323,7 +322,7 @@ def _child_input(
         return recorded.input
 
 
-def record_child(
+def record_child[C: "Child[Any]"](
     activation: Activation,
     handle_type: type[C],
     workflow: Workflow[Any, Any] | str,

@@ -7,7 +7,7 @@ follows the record until the journal ends. Only then does a changed limit take e
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import MapLimited
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.op import Op
 
-T = TypeVar("T")
-R = TypeVar("R")
 _SIZE_MAX = 1 << 32
 """A larger limit is never reached, and might not fit into a record."""
 
@@ -55,7 +53,7 @@ class _Limit:
         return self._recorded or self._wanted
 
 
-async def map_items(
+async def map_items[T, R](
     activation: Activation, call: Callable[[T], Op[R]], items: Iterable[T], max_parallel: int
 ) -> list[R]:
     """Return the result of `call` for each item, in the order of the items.
@@ -83,7 +81,7 @@ async def map_items(
             limit = limit or _Limit(activation, op.position, min(max_parallel, _SIZE_MAX))
         while running:
             await take_one()
-    except (Exception, asyncio.CancelledError):
+    except Exception, asyncio.CancelledError:
         for op in running.values():
             op.cancel()
         raise

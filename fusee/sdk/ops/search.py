@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Generic, Protocol, TypeVar, cast, get_args
+from typing import Any, Protocol, TypeVar, cast, get_args
 
 from fusee.base.durations import instant_us
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX
@@ -47,7 +47,7 @@ class SearchChange:
         self.attribute = attribute
 
 
-class SearchKey(Generic[T]):
+class SearchKey[T: (str, list[str], int, float, bool, datetime)]:
     """The name and the type of a search attribute, for queries such as `Total > 100`.
 
     Define it at module level, as in `total = fusee.SearchKey[int]("Total")`. The type is `str`,
@@ -74,7 +74,7 @@ class SearchKey(Generic[T]):
         (annotation,) = get_args(alias) or (None,)
         try:
             return _READERS[annotation]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise TypeError(
                 f'{self!r} has no type; write SearchKey[str]("{self.name}"), or list[str], int, '
                 "float, bool or datetime"
@@ -179,7 +179,7 @@ class RunAttributes:
             value = int(value)  # Whole numbers and floats are one kind of attribute.
         try:
             typed = convert(value)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise TypeError(
                 f"the search attribute '{key.name}' is {value!r:.60}, which does not have the type"
                 " of its key; read it with a key of the type that it was set with"

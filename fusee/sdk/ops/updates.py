@@ -11,7 +11,7 @@ import inspect
 import weakref
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
@@ -42,14 +42,11 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Update
 
-I = TypeVar("I")  # noqa: E741 - input, as in the documentation
-O = TypeVar("O")  # noqa: E741 - output
-R = TypeVar("R")
 
 _IN_VALIDATOR = "the validator of an update: a validator reads, it changes nothing"
 
 
-class UpdateHandler(Generic[I, R]):
+class UpdateHandler[I, R]:
     """A registered handler of an update, as `@ctx.on_update(...)` returns it.
 
     Calling it calls the decorated function directly, without the validator.
@@ -95,7 +92,7 @@ class UpdateHandler(Generic[I, R]):
         return check
 
 
-class UpdateDecorator(Generic[I, O]):
+class UpdateDecorator[I, O]:
     """The decorator that `ctx.on_update` returns."""
 
     def __init__(self, updates: Updates, update: Update[Any, Any]) -> None:

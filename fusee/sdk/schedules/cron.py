@@ -143,7 +143,7 @@ class Expression:
                 while found and found[0] <= earliest:
                     if (instant := heapq.heappop(found)) > after_s:
                         yield (after_s := instant)
-        except (OverflowError, ValueError):
+        except OverflowError, ValueError:
             pass  # Python has no dates after the year 9999.
         yield from sorted({instant for instant in found if instant > after_s})
 
@@ -309,7 +309,7 @@ def zone_of(name: str) -> tzinfo:
     try:
         if name != "localtime":  # It would differ between replicas.
             return ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         pass
     raise ValueError(
         f"the time zone {name!r} is not known; use an IANA name such as 'Europe/Berlin', and"

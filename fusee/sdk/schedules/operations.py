@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from fusee.sdk.op import Op
     from fusee.sdk.schedules.state import Definition, State
 
-T = TypeVar("T")
 
 ERROR_CHARS_MAX = 1_000
 STILL_OPEN = "open"
@@ -73,7 +72,7 @@ def is_replayed(activation: Activation) -> bool:
     return machine.history is not None and machine.next_position in machine.history.scheduled
 
 
-def recorded(activation: Activation, result_type: type[T], compute: Callable[[], T]) -> T:
+def recorded[T](activation: Activation, result_type: type[T], compute: Callable[[], T]) -> T:
     """Call a function and record its result. A replay takes the record and makes no call (SC-2)."""
     machine = activation.machine
     position = machine.next_position

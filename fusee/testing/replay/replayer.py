@@ -206,7 +206,7 @@ def _place_of(workflow: Workflow[Any, Any]) -> tuple[str, str]:
         try:
             if workflow_at(module, name) is workflow:
                 return module, name
-        except (ImportError, LookupError):
+        except ImportError, LookupError:
             pass
     raise ValueError(
         f"Replayer imports workflow {workflow.name!r} in subprocesses, but it cannot be found "

@@ -188,7 +188,7 @@ class World:
             self._step(task)
 
     @contextmanager
-    def logged(self) -> Generator[None, None, None]:
+    def logged(self) -> Generator[None]:
         """Capture Fusee's log records in `self.log`, and keep them from the real handlers."""
 
         def keep(record: logging.LogRecord) -> bool:
@@ -264,7 +264,7 @@ class World:
             self._awaiting_teardown.pop(0).tear_down()
 
     @contextmanager
-    def unwinding(self) -> Generator[None, None, None]:
+    def unwinding(self) -> Generator[None]:
         """Mark a teardown, during which log lines and guard violations are ignored."""
         outer, self.is_unwinding = self.is_unwinding, True
         try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from fusee.web.stream_events import StreamEvents
     from fusee.web.target import WebTarget
 
-P = TypeVar("P")
-B = TypeVar("B")
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 RUN = "/runs/{id}"
@@ -37,7 +35,7 @@ GENERATED_KEY_PREFIX = "generated-"
 
 
 @dataclass(frozen=True)
-class ApiCall(Generic[P, B]):
+class ApiCall[P, B]:
     """A request whose query parameters and body have been checked."""
 
     target: WebTarget

@@ -91,7 +91,7 @@ def indented(text: str) -> str:
         return text
     try:
         return msgspec.json.format(text, indent=2)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return text
 
 

@@ -198,7 +198,7 @@ def test_garbage_never_disturbs_the_engine(tmp_path):
         with connect(tmp_path) as connection:
             try:
                 connection.sendall(data[: chance.randrange(1, len(data))])
-            except (BrokenPipeError, ConnectionResetError):
+            except BrokenPipeError, ConnectionResetError:
                 return  # Refused already.
             if chance.random() < 0.5:
                 connection.shutdown(socket.SHUT_WR)

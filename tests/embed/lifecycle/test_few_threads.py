@@ -20,7 +20,7 @@ STACK_BYTES = 1 << 46
 
 
 @contextmanager
-def no_more_threads() -> Generator[None, None, None]:
+def no_more_threads() -> Generator[None]:
     before = threading.stack_size(STACK_BYTES)
     try:
         with pytest.raises(RuntimeError, match="can't start new thread"):

@@ -39,7 +39,7 @@ def test_time_goes_on_while_the_machine_sleeps():
     asleep = ["unshare", "--time", "--boottime", "86400", "--fork"]
     try:
         subprocess.run([*asleep, "true"], check=True, capture_output=True, timeout=30)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         pytest.skip("no time namespaces here")
     done = subprocess.run(
         [*asleep, sys.executable, "-c", dedent(script)],

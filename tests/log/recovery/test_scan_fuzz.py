@@ -31,7 +31,7 @@ def scan(device: RamDevice, opened: Opened) -> LogScan | None:
     try:
         found = LogScan(device.read, device.files(), opened.log.superblock)
         batches = list(found.batches())
-    except (AcknowledgedDataLost, DirectoryRefused):
+    except AcknowledgedDataLost, DirectoryRefused:
         return None
     assert batches == opened.batches[: len(batches)]
     return found

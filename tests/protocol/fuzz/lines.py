@@ -72,7 +72,7 @@ def text_of(node):
 def is_well_formed(line):
     try:
         _decode(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

@@ -13,7 +13,7 @@ def uncaught():
     def careless(line):
         try:
             return decode(line)
-        except (RecursionError, UnicodeError):
+        except RecursionError, UnicodeError:
             raise LookupError("planted") from None
 
     pipe._decode = careless
