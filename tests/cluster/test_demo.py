@@ -11,6 +11,7 @@ import pytest
 
 from tests.real.capabilities import needs
 from tests.support.children import begin, run
+from tests.support.pidfds import open_pidfd
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 PATIENCE_S = 300.0
@@ -33,13 +34,13 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     assert done.stdout.count("   ok\n") == 6
 
 
-@needs("linux", "python")
+@needs("linux")
 def test_a_demo_that_is_killed_leaves_no_process(tmp_path):
     with begin("cluster.local.demo", "--dir", str(tmp_path), *BRIEF) as demo:
         assert demo.stdout is not None
         while "is the primary" not in demo.stdout.readline():
             assert demo.poll() is None
-        replicas = [os.pidfd_open(pid) for pid in _processes_of(str(tmp_path)) if pid != demo.pid]
+        replicas = [open_pidfd(pid) for pid in _processes_of(str(tmp_path)) if pid != demo.pid]
         assert len(replicas) >= 3
         demo.kill()  # No handler of ours runs.
         demo.communicate()

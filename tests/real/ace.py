@@ -18,9 +18,9 @@ from pathlib import Path
 from tests.real.capabilities import why_not
 from tests.real.sequences import sequences
 from tests.real.syscalls import NEEDS, SETUPS, Place, Report, Series, Work, on_places, run_one
-from tests.real.tracing import Injection
+from tests.real.tracing import DIRECT_WRITE, Injection
 
-CALLS = ("pwritev2", "fsync", "renameat", "write")
+CALLS = (DIRECT_WRITE, "fsync", "renameat", "write")
 _SETUP = SETUPS[0]
 
 

@@ -36,7 +36,7 @@ from tests.real.lives import Bench, calibrate_as
 from tests.real.syscalls import spread
 from tests.real.victim import FINISHED, TINY
 
-NEEDS = ("linux", "python", "root", "fuse", "loop", "ext4")
+NEEDS = ("linux", "root", "fuse", "loop", "ext4")
 IMAGE_BYTES = 256 << 20
 """An engine with less than 192 MiB free takes no starts."""
 SECTOR = 512

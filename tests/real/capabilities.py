@@ -29,12 +29,6 @@ def _root() -> str:
     return _linux() or ("" if os.geteuid() == 0 else "not root")
 
 
-def _python() -> str:
-    """Built against an old C library it lacks the system calls that are traced and waited with."""
-    lacking = [name for name in ("RWF_DSYNC", "pidfd_open") if not hasattr(os, name)]
-    return f"this Python was built without {' and '.join(lacking)}" if lacking else ""
-
-
 def _program(name: str) -> Callable[[], str]:
     return lambda: "" if found(name) else f"no {name} on the PATH (or in /sbin, /usr/sbin)"
 
@@ -109,7 +103,6 @@ Checks = Mapping[str, Callable[[], str]]
 
 CHECKS: Checks = {
     "linux": _linux,
-    "python": _python,
     "root": _root,
     "strace": cache(_strace),
     "namespaces": cache(_pid_namespaces),

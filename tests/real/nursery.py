@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from tests.real.helpers import Helper
+from tests.support.pidfds import open_pidfd
 
 _PR_SET_PDEATHSIG = 1
 
@@ -67,7 +68,7 @@ def _live(options: dict[str, Any], errors: str, ready: int, gate: int) -> NoRetu
 
 def _has_ended(pid: int) -> bool:
     """Wait for a child; say whether it has ended, and not the parent of us all."""
-    child = os.pidfd_open(pid)
+    child = open_pidfd(pid)
     try:
         ready, _, _ = select.select([child, sys.stdin.fileno()], [], [])
         return child in ready

@@ -35,7 +35,7 @@ from tests.real.judge import Judge, facts_on_disk
 from tests.real.lives import Bench, Life, calibrate_as
 from tests.real.victim import FINISHED, TINY
 
-NEEDS = ("linux", "python", "root", "fuse")
+NEEDS = ("linux", "root", "fuse")
 SMALL = (256 * 1024, 512 * 1024)
 AT_ONCE = 16
 LOSSES = (

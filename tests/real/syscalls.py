@@ -2,7 +2,7 @@
 
     python -m tests.real.syscalls            a spread sample, as CI runs it
     python -m tests.real.syscalls --all      everything, until a run survives
-    python -m tests.real.syscalls --all --only 'pwritev2 lost'
+    python -m tests.real.syscalls --all --only 'pwrite64 lost'
 
 The workload is the shop (tests/support/apps/shop.py): five starts, effectful and read-only steps, a
 gather, retries, sleeps, signals from outside and between runs, queries, refusals and a failing
@@ -40,16 +40,16 @@ from fusee.io.disk.write_methods import Method
 from tests.real.capabilities import why_not
 from tests.real.judge import Judge, facts_on_disk
 from tests.real.lives import INLINE_NS, THREAD_NS, Bench, Life, calibrate_as
-from tests.real.tracing import Injection, Trace, traced
+from tests.real.tracing import DIRECT_WRITE, Injection, Trace, traced
 from tests.real.victim import FINISHED, REFUSED, TINY, TURNED_AWAY
 from tests.support.facts import Facts
 
-NEEDS = ("linux", "python", "strace")
-DATA = {Method.DIRECT: ("pwritev2",), Method.BUFFERED: ("pwrite64", "fdatasync")}
+NEEDS = ("linux", "strace")
+DATA = {Method.DIRECT: (DIRECT_WRITE,), Method.BUFFERED: ("pwrite64", "fdatasync")}
 NAMES = ("fsync", "write", "renameat", "openat", "ftruncate", "unlinkat", "mkdir", "fallocate")
-WATCHED = "pwritev2,pwrite64,fsync,fdatasync,write,rename,renameat,renameat2,openat,ftruncate,\
-unlink,unlinkat,mkdir,fallocate,preadv2"
-_DURABLE = ("pwritev2", "pwrite64", "fdatasync", "fsync")
+WATCHED = f"{DIRECT_WRITE},pwrite64,fsync,fdatasync,write,rename,renameat,renameat2,openat,\
+ftruncate,unlink,unlinkat,mkdir,fallocate,preadv,preadv2"
+_DURABLE = (DIRECT_WRITE, "pwrite64", "fdatasync", "fsync")
 JOBS = min(4, os.cpu_count() or 1)
 
 

@@ -15,6 +15,7 @@ from tests.real.capabilities import found, needs
 from tests.real.helpers import Hangs, Helper, HelperDied
 from tests.real.janitor import Janitor
 from tests.support.children import ROOT, environment
+from tests.support.pidfds import open_pidfd
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -36,7 +37,7 @@ with Janitor() as janitor, recorded_disk(base / "disk", janitor) as (server, pla
 """
 
 
-@needs("linux", "python", "root", "fuse", "loop", "ext4")
+@needs("linux", "root", "fuse", "loop", "ext4")
 @pytest.mark.parametrize("how", ["killed", "failed"])
 def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
     words = [sys.executable, "-c", _MOUNTS_AND_WAITS, str(tmp_path / "made")]
@@ -50,7 +51,7 @@ def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
         text=True,
     ) as tests:
         assert tests.stdout is not None
-        helpers = [os.pidfd_open(int(pid)) for pid in tests.stdout.readline().split()]
+        helpers = [open_pidfd(int(pid)) for pid in tests.stdout.readline().split()]
         if how == "killed":
             assert str(tmp_path) in Path("/proc/self/mounts").read_text()
             tests.send_signal(signal.SIGKILL)

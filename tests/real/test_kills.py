@@ -9,12 +9,10 @@ import sys
 
 import pytest
 
-from tests.real.capabilities import needs
 from tests.real.judge import Judge, facts_on_disk
 from tests.real.lives import Bench
 
 pytestmark = [
-    needs("python"),
     pytest.mark.real,
     pytest.mark.slow,
     pytest.mark.skipif(sys.platform != "linux", reason="prctl and /proc are Linux's"),

@@ -11,7 +11,7 @@ from fusee.io.disk.write_methods import Method
 from tests.real import ace, syscalls
 from tests.real.capabilities import needs
 from tests.real.syscalls import SAMPLE, SETUPS, Place, Report, Work, run_campaign, run_one, spread
-from tests.real.tracing import Injection, Trace
+from tests.real.tracing import DIRECT_WRITE, Injection, Trace
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, needs(*syscalls.NEEDS)]
 
@@ -22,7 +22,7 @@ def test_a_fault_at_a_system_call_breaks_no_promise(tmp_path):
     print(report)
     assert not report.broken, str(report)
     assert report.injected.total() > 50, f"the workload has shrunk:\n{report}"
-    for call in ("pwritev2", "pwrite64", "fdatasync", "fsync", "renameat", "openat", "write"):
+    for call in (DIRECT_WRITE, "pwrite64", "fdatasync", "fsync", "renameat", "openat", "write"):
         assert report.injected[f"{call} kill"], f"{call} was never hit:\n{report}"
 
 

@@ -6,6 +6,7 @@ delivered at the entrance of the call, so a SIGKILL at call N is a crash between
 
 from __future__ import annotations
 
+import os
 import re
 import select
 import subprocess
@@ -27,9 +28,12 @@ FAULTS = {
 """The call is not made, except that `kill` ends the process at its entrance. `lost` and
 `unflushed` report success: of a write of one block, and of a call that returns nothing."""
 
+DIRECT_WRITE = "pwritev2" if hasattr(os, "RWF_DSYNC") else "pwritev"
+"""The system call of `os.pwritev`, which depends on the C library that Python was built for."""
+
 _SEGMENT = re.compile(r"\d+<[^>]*/(segment-\d+)>.*?, (\d+)(?:, RWF_DSYNC)?\) *=")
 _UNFINISHED = " <unfinished ...>"
-_WRITES = ("pwritev2(", "pwrite64(")
+_WRITES = ("pwritev2(", "pwritev(", "pwrite64(")
 _LOG_FILE = re.compile(r"\d+<[^>]*/(?:segment-\d+|superblock)>")
 
 
