@@ -10,9 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, ParamSpec, cast
+from typing import Any, cast
 
-P = ParamSpec("P")
 NO_TEXT = "<this message could not be built>"
 
 
@@ -44,7 +43,7 @@ def pass_on_exit(error: BaseException) -> None:
         raise error
 
 
-def on_error[T](default: T) -> Callable[[Callable[P, T]], Callable[P, T]]:
+def on_error[**P, T](default: T) -> Callable[[Callable[P, T]], Callable[P, T]]:
     """Make a function that only describes a run return `default` instead of raising (UC-3)."""
 
     def decorate(describe: Callable[P, T]) -> Callable[P, T]:

@@ -6,7 +6,7 @@ journal before it admits it.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
@@ -155,9 +155,8 @@ class QueueReader:
 
     def next_key(self, queue: str, priority: int, key_min: int) -> int | None:
         """See `StoredQueues.next_key`."""
-        key: int | None
         (key,) = self._ask(_NEXT_KEY, {"queue": queue, "priority": priority, "key": key_min})
-        return key
+        return cast("int | None", key)
 
     def next_waiter(
         self, queue: str, priority: int, key: int, after: tuple[int, int]
@@ -165,9 +164,8 @@ class QueueReader:
         """See `StoredQueues.next_waiter`."""
         turn, number = after
         lane: dict[str, object] = {"queue": queue, "priority": priority, "key": key}
-        found: tuple[str, int, int, int] | None
         found = self._ask(_NEXT_WAITER, lane | {"turn": turn, "number": number})
-        return found
+        return cast("tuple[str, int, int, int] | None", found)
 
     def priorities(self, queue: str) -> list[int]:
         """See `StoredQueues.priorities`."""

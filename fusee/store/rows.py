@@ -10,7 +10,7 @@ import sqlite3
 from contextlib import contextmanager
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from zlib import crc32
 
 import msgspec
@@ -316,11 +316,7 @@ def _checked_end(end_s: int, checksum: int) -> int:
     return end_s << _END_CHECK_BITS | (crc32(end_s.to_bytes(8)) ^ checksum) % (1 << _END_CHECK_BITS)
 
 
-_Item = TypeVar("_Item")
-_Row = TypeVar("_Row", RunRow, GoneRow)
-
-
-def decoded[Item](decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
+def decoded[Item](decode: Callable[[str], list[Item]], found: tuple[str]) -> list[Item]:
     """Decode the JSON result of a query into rows. Raises `RunStoreDamaged`."""
     try:
         return decode(*found)
@@ -328,7 +324,7 @@ def decoded[Item](decode: Callable[[str], list[_Item]], found: tuple[str]) -> li
         raise RunStoreDamaged(f"a row of the run store is damaged: {error}") from None
 
 
-def _checked[Row: (RunRow, GoneRow)](rows: Iterable[tuple[_Row, int]]) -> list[tuple[_Row, int]]:
+def _checked[Row: (RunRow, GoneRow)](rows: Iterable[tuple[Row, int]]) -> list[tuple[Row, int]]:
     """Return rows with their digests instead of their checksums."""
     return [(row, check_row(row, checksum)) for row, checksum in rows]
 

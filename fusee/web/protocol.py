@@ -50,7 +50,7 @@ class _Protocol(AutoHTTPProtocol):
             self.app = serve
         self._head_timer = self.loop.call_later(HEAD_S, transport.close)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         super().data_received(data)
         if self.cycle and not self.cycle.response_complete:
             self._stop_timer()
@@ -78,7 +78,7 @@ class _HttpToolsProtocol(_Protocol):
         super().connection_made(transport)
         self.flow = _PipelineFlow(transport, self.pipeline)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         while data and not self.transport.is_closing():
             piece, data = data[: self._room_bytes], data[self._room_bytes :]
             self._room_bytes -= len(piece)

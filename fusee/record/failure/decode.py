@@ -273,7 +273,8 @@ def _existing_bases(names: Iterable[str]) -> tuple[type[Exception], ...]:
 
 
 def _step_failed(node: ExceptionRecord, bases: Iterable[str] = ()) -> StepFailed:
-    lost = _allocate(_stand_in(_existing_bases(bases or node.bases)), (node.text,), node)
+    cls = _stand_in(_existing_bases(bases or node.bases))  # type: ignore[arg-type]
+    lost = _allocate(cls, (node.text,), node)
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)
     assign(lost, "type", node.type)

@@ -223,7 +223,6 @@ def validation_error(cls: Any, details: Any) -> Exception | None:
     base = find_object(_PYDANTIC_ERROR)
     if base is None or not issubclass(cls, base):
         return None
-    error: Exception
     if isinstance(details, dict):
         known = cast("dict[str, Any]", details)
         lines = list(_line_errors(base, known["errors"]))
@@ -232,7 +231,7 @@ def validation_error(cls: Any, details: Any) -> Exception | None:
         )
     else:  # The details were too large. The class still matches, and a note has the message.
         error = cls.from_exception_data("a value", [])
-    return error
+    return cast("Exception", error)
 
 
 def _line_errors(base: Any, entries: Iterable[dict[str, Any]]) -> Iterable[dict[str, Any]]:
