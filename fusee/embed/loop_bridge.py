@@ -39,8 +39,6 @@ LOOP_CHECK_S = 0.5
 LOCK_RETRY_S = 0.1
 THREAD_END_S = 5.0
 """How long to wait for the loop's thread, which a step that ignores cancellation can keep alive."""
-STARTS_THREADS_AT_EXIT = not (3, 12) <= sys.version_info[:3] < (3, 12, 3)
-"""Python 3.12.0 to 3.12.2 refuse to start a thread once the main thread has ended."""
 
 
 class Openable(Protocol):
@@ -210,9 +208,6 @@ class EngineThread:
                 runner.run(asyncio.wait((self._task,)))
         except (SystemExit, KeyboardInterrupt) as error:
             LOGGER.critical("a step raised %r, which has closed the engine", error)
-        except RuntimeError:  # The runner ends the loop's thread pool from a new thread.
-            if STARTS_THREADS_AT_EXIT:
-                raise
         finally:
             self._on_done(self._task)
 
@@ -268,7 +263,7 @@ def _on_main_thread_exit() -> None:
     A new thread waits for the others. This hook must not, because they may in turn be waiting for
     the main thread or for a later hook.
     """
-    if not (_open_threads and STARTS_THREADS_AT_EXIT and _application_threads()):
+    if not (_open_threads and _application_threads()):
         _close_all()
         return
     shut_down_pools = _take_pool_hooks()
@@ -324,7 +319,6 @@ def _take_pool_hooks() -> list[Callable[[], object]]:
 def _close_all() -> None:
     for thread in tuple(_open_threads):
         try:
-            # A step that is cut off runs again. One that is refused a thread would fail for good.
-            thread.close(None if STARTS_THREADS_AT_EXIT else 0)
+            thread.close()
         except Exception as error:
             LOGGER.error("closing the engine at exit failed: %r", error)

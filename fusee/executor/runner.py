@@ -73,7 +73,7 @@ if TYPE_CHECKING:
 _JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
 """Results of these classes are spared the slow test for an awaitable."""
 _STOP_STEPS = Pressure.STOP_STEPS
-"""Looking up an enum member takes 0.1 µs on Python 3.11."""
+"""A global is quicker to look up than an enum member."""
 
 
 class StepRunner:

@@ -15,7 +15,7 @@ from fusee.base.logging import diagnose_definition, logger
 from fusee.sdk.ops.agent_outputs import recorded_output as recorded_output  # noqa: PLC0414
 
 SUPPORTED = {
-    "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 84)),
+    "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 85)),
     "openai-agents": ("openai-agents", (0, 28), (0, 30)),
     "langgraph": ("langgraph", (1, 3), (1, 3)),
 }

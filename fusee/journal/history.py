@@ -94,7 +94,7 @@ _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
 _ADDRESSED = frozenset((OpKind.CHILD, OpKind.SEND, OpKind.CANCEL, OpKind.MESSAGE))
 _NOW, _CHANGED_TIME_READS = OpKind.NOW, FormatLevel.CHANGED_TIME_READS
 _UPDATE, _WAIT, _SIGNAL = OpKind.UPDATE, OpKind.WAIT, Outcome.SIGNAL
-"""Looking up an enum member takes 0.1 µs on Python 3.11."""
+"""A global is quicker to look up than an enum member."""
 
 
 class DamagedJournal(Exception):

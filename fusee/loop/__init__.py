@@ -14,7 +14,6 @@ as the first execution. See docs/internals/loop.md.
     ordered, ordered_set                give asyncio's sets a fixed order
     semantics                           selects the version of asyncio that a run sees
     task_group, locks, as_completed     the parts of asyncio that differ between those versions
-    wait_for, gather                    the behaviour of Python 3.12, for runs on 3.11
     anyio_support                       patches anyio's cancel scopes and threads
     host_support                        keeps the running loop correct under other libraries
     backports, install                  put all of these in place, for runs only

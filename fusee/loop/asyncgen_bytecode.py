@@ -40,8 +40,8 @@ def is_loose(box: Boxed, frame: FrameType) -> bool:
     `box` is the tuple of arguments of the `firstiter` hook.
     """
     opcodes = frame.f_code.co_code[frame.f_lasti - 4 : frame.f_lasti + 1 : 2]
-    # The first `for` of a comprehension does not count: Python 3.11 keeps its iterator in a
-    # variable. It begins as a statement does only from 3.15 on, where a SWAP precedes it.
+    # The first `for` of a comprehension does not count, as in the journals of Python 3.11. It
+    # begins as a statement does, except that a SWAP precedes it.
     if opcodes[1:] != _LOOP_START or opcodes[0] == _SWAP:
         return False
     allowed = count_in(_statement)
@@ -57,7 +57,7 @@ def check_loose() -> None:
         if answer_in(form, is_loose) != expected:
             raise RuntimeError(
                 f"this Python would replay async generators differently ({form.__name__});"
-                " Fusee runs on CPython 3.11 to 3.15"
+                " Fusee runs on CPython 3.15"
             )
 
 
@@ -86,7 +86,7 @@ async def _inner_for_of_comprehension() -> object:
 
 
 async def _generator_expression() -> object:
-    return await anext((item async for item in _empty()), None)
+    return await anext((item async for item in _empty()), None)  # type: ignore[func-returns-value]
 
 
 async def _method_call() -> None:

@@ -31,8 +31,6 @@ if TYPE_CHECKING:
 
 _HIDDEN = ".0"
 """The variable in which a comprehension with a frame of its own keeps what it iterates over."""
-_BORROWS_REFERENCES = sys.version_info >= (3, 14)
-"""Whether the interpreter may use a local variable without counting another reference."""
 
 
 def is_anonymous(box: Boxed, frame: FrameType) -> bool:
@@ -46,7 +44,8 @@ def is_anonymous(box: Boxed, frame: FrameType) -> bool:
         return count <= allowed or (is_traced() and untraced_count(box, frame) <= allowed)
     if count > count_in(_statement):
         return needs_scan(box, frame) and untraced_count(box, frame) <= count_in(_statement)
-    return not (_BORROWS_REFERENCES and id(box[0]) in map(id, variables_of(frame)))
+    # The interpreter may use a local variable without counting another reference.
+    return id(box[0]) not in map(id, variables_of(frame))
 
 
 def needs_scan(box: Boxed, frame: FrameType) -> bool:
@@ -65,7 +64,7 @@ def check_anonymous() -> None:
         if answer_in(form, is_anonymous) != expected:
             raise RuntimeError(
                 f"this Python would replay async generators differently ({form.__name__});"
-                " Fusee runs on CPython 3.11 to 3.15"
+                " Fusee runs on CPython 3.15"
             )
 
 
@@ -122,12 +121,12 @@ async def _inner_for_of_comprehension() -> object:
 
 
 async def _generator_expression() -> object:
-    return await anext((item async for item in _empty()), None)
+    return await anext((item async for item in _empty()), None)  # type: ignore[func-returns-value]
 
 
 async def _generator_expression_over_variable() -> object:
     generator = _empty()
-    return await anext((item async for item in generator), None)
+    return await anext((item async for item in generator), None)  # type: ignore[func-returns-value]
 
 
 async def _anext_call() -> None:

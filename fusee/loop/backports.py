@@ -1,8 +1,8 @@
 """Replace functions and methods of asyncio within runs, and leave them unchanged elsewhere.
 
-An event loop cannot control what `wait_for` or `gather` do between their calls to it, so the
+An event loop cannot control what `as_completed` or `shield` do between their calls to it, so the
 function itself must choose the implementation. Users import these functions by name (`from asyncio
-import wait_for`), so this module replaces the function's code object instead of the module's
+import shield`), so this module replaces the function's code object instead of the module's
 attribute.
 """
 

@@ -1,24 +1,18 @@
 """Make a loop the thread's running loop, inside a callback or a task of another loop.
 
-Up to Python 3.13, asyncio keeps one current task per loop. From 3.14 on it keeps one per thread,
-and refuses to step a task while another one is current. So the outer task must be set aside while
-the inner loop runs. asyncio starts its eager tasks the same way.
+asyncio keeps one current task per thread, and refuses to step a task while another one is current.
+So the outer task must be set aside while the inner loop runs. asyncio starts its eager tasks the
+same way.
 """
 
 from __future__ import annotations
 
 import asyncio.tasks
-import sys
 from asyncio import AbstractEventLoop, _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import Any
 
-TASK_IS_PER_THREAD = sys.version_info >= (3, 14)
-
-swap_current_task: Any = getattr(asyncio.tasks, "_swap_current_task", None)
-"""Given the running loop and a task or None, make that task current and return the previous one.
-
-Call it only if `TASK_IS_PER_THREAD`.
-"""
+swap_current_task: Any = vars(asyncio.tasks)["_swap_current_task"]
+"""Given the running loop and a task or None, make that task current and return the previous one."""
 
 
 class RunningLoop:
@@ -37,7 +31,7 @@ class RunningLoop:
 
     def __enter__(self) -> None:
         self._outer_loop = _get_running_loop()
-        if TASK_IS_PER_THREAD and (loop := self._loop or self._outer_loop) is not None:
+        if (loop := self._loop or self._outer_loop) is not None:
             _set_running_loop(loop)
             self._outer_task = swap_current_task(loop, None)
         _set_running_loop(self._loop)

@@ -36,7 +36,7 @@ def has_escaped(loop: WorkflowLoop, wanted: set[int]) -> bool:
     left = [id(o) for o, n in zip(objects, counts, strict=True) if n - counts[-1] > inside[id(o)]]
     # The engine keeps these, and they lead to everything in the run.
     seen = {id(one) for one in objects if _is_machinery(type(one))}
-    # From Python 3.12 on, a traceback can keep the frame that created a task's coroutine.
+    # A traceback can keep the frame that created a task's coroutine.
     seen.update(id(task.get_coro()) for task in loop.tasks)
     while left:
         if (key := left.pop()) in wanted:

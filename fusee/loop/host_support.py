@@ -16,7 +16,7 @@ from _asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[rep
 from types import FunctionType
 from typing import Any
 
-from fusee.loop.current_loop import TASK_IS_PER_THREAD, swap_current_task
+from fusee.loop.current_loop import swap_current_task
 from fusee.loop.workflow_loop import WorkflowLoop
 
 _CHOICE = "_fusee_get_running_loop"
@@ -102,7 +102,7 @@ def _switch_loops(origin: dict[str, Any], target: dict[str, Any]) -> None:
     """Move asyncio's state of this thread into one greenlet's attributes, and out of another's."""
     loop = _get_running_loop()
     if loop is not None:
-        task = swap_current_task(loop, None) if TASK_IS_PER_THREAD else None
+        task = swap_current_task(loop, None)
         origin[_SAVED_LOOP] = loop, task, sys.get_asyncgen_hooks()
         _set_running_loop(None)
         sys.set_asyncgen_hooks(None, None)

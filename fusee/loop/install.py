@@ -12,7 +12,6 @@ from typing import Any
 from fusee.loop.anyio_support import install_anyio_support
 from fusee.loop.as_completed import AsCompleted
 from fusee.loop.backports import replace_function, replace_method
-from fusee.loop.gather import install_gather
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set
 from fusee.loop.refusals import install_refusals
@@ -20,15 +19,12 @@ from fusee.loop.shared_objects import install_ownership
 from fusee.loop.shield import install_shield
 from fusee.loop.task_group import enter_group, exit_group
 from fusee.loop.value_diagnostics import install_value_diagnostics
-from fusee.loop.wait_for import install_wait_for
 
 
 @cache
 def install_run_semantics() -> None:
     """Call this before the first turn of any run. Later calls do nothing."""
     install_ordered_set()
-    install_wait_for()
-    install_gather()
     install_shield()
     replace_function("as_completed", _as_completed_entry, AsCompleted)
     replace_method(asyncio.TaskGroup, "__aenter__", enter_group)

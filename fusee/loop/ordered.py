@@ -8,7 +8,7 @@ an `OrderedSet` within a run, and a builtin set everywhere else.
                         gather          no set, but its future needs a number to hash by
     asyncio.taskgroups  TaskGroup       set(), whose order decides how siblings are cancelled
 
-In Python 3.11 to 3.15, nothing else in asyncio's tasks, taskgroups, timeouts, queues and locks
+In Python 3.15, nothing else in asyncio's tasks, taskgroups, timeouts, queues and locks
 iterates over a set. The exception is `all_tasks`, whose order Fusee does not guarantee.
 """
 
@@ -99,7 +99,7 @@ def check_ordered_set() -> None:
         if not main.done() or seen != sorted(seen) or len(seen) != _PROBES:
             raise RuntimeError(
                 f"asyncio on this Python does not keep tasks in a fixed order ({probe.__name__}),"
-                " so runs could not be replayed; use CPython 3.11 to 3.15"
+                " so runs could not be replayed; use CPython 3.15"
             )
         main.result()
         loop.close()

@@ -15,7 +15,6 @@ catches.
 from __future__ import annotations
 
 import asyncio
-from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
@@ -74,7 +73,7 @@ class OperationFuture(_PassesAsCoroutine[T]):
     name: str
 
     def close(self) -> None:
-        """Do nothing. From Python 3.13 on, a `TaskGroup` calls this on what it refuses to start."""
+        """Do nothing. A `TaskGroup` calls this on what it refuses to start."""
 
 
 def task_of[T](
@@ -121,7 +120,7 @@ class SuspendedFuture(WorkflowFuture[Any]):
 class WorkflowTask(asyncio.Task[T]):
     """A task of a run. Its default name counts within the run, not within the process."""
 
-    __slots__ = ("context", "number")
+    __slots__ = ("number",)
 
     _uncancelled = 0
     """The number of withdrawn cancellation requests that asyncio still counts."""
@@ -133,15 +132,8 @@ class WorkflowTask(asyncio.Task[T]):
         name: str | None = None,
         context: Context | None = None,
     ) -> None:
-        number = loop.created = loop.created + 1
-        # asyncio adds every new task to one process-wide WeakSet, and never looks it up there. If
-        # tasks already hashed by number, the first tasks of all runs would collide, and adding one
-        # would take time proportional to the number of runs. So hash by address until the
-        # constructor has returned.
-        self.number = id(self) >> 4
-        self.context = copy_context() if context is None else context
-        _task_init(self, coro, loop=loop, name=name or f"Task-{number}", context=self.context)
-        self.number = number
+        self.number = number = loop.created = loop.created + 1
+        _task_init(self, coro, loop=loop, name=name or f"Task-{number}", context=context)
 
     def __hash__(self) -> int:
         return self.number
@@ -163,30 +155,8 @@ class WorkflowTask(asyncio.Task[T]):
         been raised yet. The run's version of asyncio decides, not the running one.
         """
         task: Any = self
-        if task._loop.semantics.asyncio_version < (3, 13):
-            if self.cancelling():
-                self._uncancelled += 1
-        elif super().uncancel() == 0 and task._must_cancel and not self.done():
-            _clear_must_cancel(task)
+        if task._loop.semantics.asyncio_version >= (3, 13):
+            super().uncancel()
+        elif self.cancelling():
+            self._uncancelled += 1
         return self.cancelling()
-
-
-def _clear_must_cancel(task: Any) -> None:
-    """Stop a CancelledError that a task is about to get. Only Python 3.11 and 3.12 need this.
-
-    Their C tasks keep the flag read-only, and only the constructor clears it. So the constructor
-    runs again, without scheduling a first step, and what else it resets is restored.
-    """
-    loop, callbacks, logs = task._loop, task._callbacks or (), task._log_destroy_pending
-    loop.call_soon = _schedule_nothing
-    try:
-        _task_init(task, task.get_coro(), loop=loop, name=task.get_name(), context=task.context)
-    finally:
-        del loop.call_soon
-    task._log_destroy_pending = logs
-    for callback, context in callbacks:
-        task.add_done_callback(callback, context=context)
-
-
-def _schedule_nothing(*args: object, context: object = None) -> None:
-    pass

@@ -4,7 +4,6 @@ A *tracer* is a debugger, a profiler or a coverage tool. It refers to the progra
 that the program does not:
 
     frames              it keeps a frame, with its variables, after the function has ended
-    snapshots           up to Python 3.12, reading `f_locals` copies the variables into a dict
     its own objects     a debugger keeps return values, and the variables that it shows
 
 A run closes an async generator when the code has dropped it, and the journal shows when that was.
@@ -18,7 +17,7 @@ import sys
 from asyncio import AbstractEventLoop
 from functools import cache
 from inspect import CO_OPTIMIZED
-from types import AsyncGeneratorType, BuiltinMethodType, CoroutineType, FrameType, ModuleType
+from types import AsyncGeneratorType, CoroutineType, FrameType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -32,12 +31,8 @@ _ROOTS: Any = (*FRAME_OWNERS, AbstractEventLoop, ModuleType, type)
 _DEBUGGER_MODULES = ("pydevd", "_pydevd_")
 """The modules of pydevd, the debugger inside debugpy and PyCharm, begin with these names."""
 _DEBUGGER_ENTRIES = ("__return__", "__pydevd_ret_val_dict")
-"""The keys under which pdb and pydevd put return values into `f_locals`. From Python 3.13 on, such
-entries have a dict of their own, which a scan cannot follow back to a frame that has not ended."""
-_HAS_SNAPSHOTS = sys.version_info < (3, 13)
-_BINDS_METHODS = sys.version_info < (3, 12)
-"""Whether a traced call of a builtin method creates a bound method, which an untraced one omits."""
-_MONITORING: Any = getattr(sys, "monitoring", None)
+"""The keys under which pdb and pydevd put return values into `f_locals`. Such entries have a dict
+of their own, which a scan cannot follow back to a frame that has not ended."""
 _MONITORING_TOOLS = range(6)
 
 
@@ -45,7 +40,7 @@ def is_traced() -> bool:
     """Return whether a tracer watches this thread, or pdb may still hold objects of it."""
     if sys.gettrace() is not None or sys.getprofile() is not None:
         return True
-    if _MONITORING is not None and any(map(_MONITORING.get_tool, _MONITORING_TOOLS)):
+    if any(map(sys.monitoring.get_tool, _MONITORING_TOOLS)):
         return True
     # `continue` without breakpoints ends the tracing, but pdb keeps the variables of its last stop.
     # It leaves its trace function on the outermost frame, unless it is that frame's caller.
@@ -110,51 +105,34 @@ def untraced_count(box: Boxed, frame: FrameType) -> int:
 
 
 def _untraced_count(box: Boxed, frame: FrameType) -> int:
-    variables, snapshots = _read_stack(frame)
-    count, methods = sys.getrefcount(box[0]), 0
-    has_name = id(box[0]) in variables
+    variables = _read_stack(frame)
+    count = sys.getrefcount(box[0])
     referrers = gc.get_referrers(*box)
     for referrer in referrers:
-        references = list(map(id, gc.get_referents(referrer))).count(id(box[0]))
-        if referrer is box:
-            continue
-        if _BINDS_METHODS and type(referrer) is BuiltinMethodType:
-            methods += references
-        elif _Search((referrers,), variables, snapshots).is_tracers(referrer):
-            count -= references
-        else:
-            has_name = True
-    # Code can bind a method too. That changes the answer only for an object with a name.
-    return count if has_name else count - methods
+        if referrer is not box and _Search((referrers,), variables).is_tracers(referrer):
+            count -= list(map(id, gc.get_referents(referrer))).count(id(box[0]))
+    return count
 
 
-def _read_stack(innermost: FrameType) -> tuple[set[int], set[int]]:
-    """Return the ids of the values of all running functions' variables, and of their snapshots."""
+def _read_stack(innermost: FrameType) -> set[int]:
+    """Return the ids of the values of all running functions' variables."""
     variables: set[int] = set()
-    snapshots: set[int] = set()
     frame: FrameType | None = innermost
     while frame is not None:
         if frame.f_code.co_flags & CO_OPTIMIZED:
             variables.update(map(id, variables_of(frame)))
-            if _HAS_SNAPSHOTS:
-                snapshots.add(id(frame.f_locals))
         frame = frame.f_back
-    return variables, snapshots
+    return variables
 
 
 class _Search:
     """Follows references backwards from one object, but not through frames and tracers."""
 
-    def __init__(
-        self,
-        ignored: Iterable[object],
-        variables: Iterable[int] = (),
-        snapshots: Iterable[int] = (),
-    ) -> None:
-        """`variables` and `snapshots` describe the running functions, which no scan can see."""
+    def __init__(self, ignored: Iterable[object], variables: Iterable[int] = ()) -> None:
+        """`variables` has the ids of the running functions' values, which no scan can see."""
         self._seen = set(map(id, ignored))
         self._variables = set(variables)
-        self._ends = set(snapshots)
+        self._ends: set[int] = set()
         for tracer in (sys.gettrace(), sys.getprofile()):
             self._ends |= {id(tracer), id(getattr(tracer, "__self__", None))}
         self._is_traced = is_traced()
@@ -177,11 +155,10 @@ class _Search:
             # the copy as a referrer.
             seen.add(id(level))
             levels.append(level)
-            reached = set(map(id, level))
             level = tuple(
                 referrer
                 for referrer in gc.get_referrers(*level)
-                if id(referrer) not in seen and not self._ends_at(referrer, reached)
+                if id(referrer) not in seen and not self._ends_at(referrer)
             )
             seen.update(map(id, level))
             for referrer in level:
@@ -193,24 +170,16 @@ class _Search:
         # `isinstance` would read the object's `__class__`, which may raise on a proxy.
         return issubclass(type(holder), _ROOTS) or id(holder) in self._variables
 
-    def _ends_at(self, holder: object, reached: set[int] | None = None) -> bool:
-        """Return whether the references of `holder` to the objects in `reached` do not count."""
+    def _ends_at(self, holder: object) -> bool:
+        """Return whether the references of `holder` do not count."""
         ends = (
             id(holder) in self._ends
             or type(holder) is FrameType
             or (self._is_traced and _has_debugger_entry(holder))
             or _is_debugger_class(type(holder))
-            or (reached is not None and self._has_only_snapshot_in(holder, reached))
         )
         self._has_met_tracer |= ends
         return ends
-
-    def _has_only_snapshot_in(self, holder: object, reached: set[int]) -> bool:
-        if not (_HAS_SNAPSHOTS and self._is_traced) or not issubclass(type(holder), FRAME_OWNERS):
-            return False
-        frame = getattr(holder, "cr_frame" if type(holder) is CoroutineType else "ag_frame")
-        found = reached.intersection(map(id, gc.get_referents(holder)))
-        return frame is not None and found == {id(frame.f_locals)}
 
 
 def _has_debugger_entry(holder: Any) -> bool:

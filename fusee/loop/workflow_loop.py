@@ -25,7 +25,7 @@ from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import CLOSING, AsyncGens
-from fusee.loop.current_loop import TASK_IS_PER_THREAD, swap_current_task
+from fusee.loop.current_loop import swap_current_task
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import CallbackHandle, TimerHandle
 from fusee.loop.illegal import IllegalCalls, refuse
@@ -131,15 +131,14 @@ class WorkflowLoop(IllegalCalls):
     def turn(self) -> None:
         """Like `run_until_idle`, but leave this loop as the running one.
 
-        Use it for a batch of turns, and restore the host's loop once at the end. Setting the
-        running loop costs about 0.2 µs on Python 3.11, where it calls `getpid`.
+        Use it for a batch of turns, and restore the host's loop once at the end.
         """
         ready, self.is_resting = self.ready, False
         if self._polls is not None:
             ready.extend(self._paused_polls)
             self._polls, self._paused_polls = None, ()
         _set_running_loop(self)
-        host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
+        host_task = swap_current_task(self, None)
         self.turn_thread_id = get_ident()
         try:
             while (
@@ -279,7 +278,7 @@ class WorkflowLoop(IllegalCalls):
         """Return a future that hashes by its number in the run."""
         return WorkflowFuture(self)
 
-    def create_task(  # type: ignore[override]
+    def create_task(
         self,
         coro: Coroutine[Any, Any, T],
         *,

@@ -7,7 +7,6 @@ stack of the loop's thread, and from the context variables of its current task.
 from __future__ import annotations
 
 import asyncio
-import gc
 from contextvars import Context
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -71,11 +70,9 @@ def _attempt_on_stack(frame: FrameType | None) -> Attempt | None:
 
 def _attempt_of_task(runner: StepRunner, loop: asyncio.AbstractEventLoop) -> Attempt | None:
     """Return the attempt that has created the current task, unless its function has ended."""
-    # `Task.get_context` needs Python 3.12, and a task refers to no other context.
-    for referent in gc.get_referents(asyncio.current_task(loop)):
-        if (attempt := _attempt_in(referent)) is not None:
-            return attempt if attempt.task in runner.in_flight else None
-    return None
+    task = asyncio.current_task(loop)
+    attempt = None if task is None else _attempt_in(task.get_context())
+    return attempt if attempt is not None and attempt.task in runner.in_flight else None
 
 
 def _attempt_in(variables: object) -> Attempt | None:

@@ -152,7 +152,6 @@ def tls_files_of(
 def _find_file(directory: Path, *names: str) -> Path:
     """Return the first of the files that exists, or the first one if none does."""
     paths = [directory / name for name in names]
-    # Before Python 3.14, `Path.exists` raises for a directory that may not be searched.
     return next(filter(os.path.exists, paths), paths[0])
 
 

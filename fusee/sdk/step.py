@@ -39,7 +39,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 LOGGER = logger("fusee")
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
-_PLACEHOLDER: object = getattr(functools, "Placeholder", object())  # From Python 3.14 on.
+
 SPEC = "__fusee_spec__"
 TRANSACTIONAL = "__fusee_transactional__"
 """This attribute is True on the function of a transactional step; see `fusee.integrations`."""
@@ -571,7 +571,9 @@ def _is_plain_partial(fn: Any) -> TypeGuard[functools.partial[Any]]:
         return False
     if fn.func.__closure__:  # The cache would keep the variables of a run alive.
         return False
-    return not hasattr(fn.func, "__wrapped__") and all(one is not _PLACEHOLDER for one in fn.args)
+    return not hasattr(fn.func, "__wrapped__") and all(
+        one is not functools.Placeholder for one in fn.args
+    )
 
 
 @functools.lru_cache(maxsize=256)

@@ -158,8 +158,8 @@ class FileLocation:
 
     def _reading(self, how: str) -> closing[sqlite3.Connection]:
         fork_guard.check_not_inherited(self._path)
-        # Not `Path.as_uri`: from Python 3.14 on it imports urllib.request at its first call. That
-        # can fail here, in a finalizer or with no descriptor left.
+        # Not `Path.as_uri`: it imports urllib.request at its first call. That can fail here,
+        # in a finalizer or with no descriptor left.
         path = quote(os.fsencode(self._path.absolute().as_posix())).lstrip("/")
         return closing(sqlite3.connect(f"file:///{path}?{how}", uri=True))
 
@@ -318,8 +318,8 @@ class MemoryLocation:
 class Connection(sqlite3.Connection):
     """A connection that closes itself silently when it is garbage collected.
 
-    That happens after an engine failed to close. From Python 3.13 on, the base class would emit a
-    warning that the user cannot act on.
+    That happens after an engine failed to close. The base class would emit a warning that the
+    user cannot act on.
     """
 
     around_close: Callable[[], AbstractContextManager[None]] = nullcontext

@@ -3,9 +3,8 @@
 These would behave differently each time a seed runs. Calls that go through the event loop are
 rejected there (`fusee.testing.world.host_loop`). This module catches the rest:
 
-- Python's audit events report sockets and processes, and from 3.13 on also threads and sleeps. For
-  older versions, `time.sleep` and `Thread.start` are replaced during a simulation.
-- The clocks of `time` and `datetime` (`datetime_guard.py`) are replaced too. They reject callers
+- Python's audit events report sockets, processes, threads and sleeps.
+- The clocks of `time` and `datetime` (`datetime_guard.py`) are replaced. They reject callers
   outside the standard library, Fusee and installed packages. A function that was imported by name
   earlier (`from time import time`) is not replaced.
 
@@ -21,7 +20,7 @@ import signal
 import sys
 import time
 from contextlib import contextmanager
-from threading import Thread, current_thread, get_ident, main_thread
+from threading import current_thread, get_ident, main_thread
 from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -133,9 +132,6 @@ def _replaced() -> Generator[None]:
         (time, name, getattr(time, name)) for name in (*_CLOCKS, *_CALENDARS) if hasattr(time, name)
     ]
     ours = [_clock(name, clock) for _, name, clock in real]
-    for owner, name, what in ((time, "sleep", "time.sleep()"), (Thread, "start", "a thread")):
-        real.append((owner, name, getattr(owner, name)))
-        ours.append(_refusing(what, getattr(owner, name)))
     for (owner, name, _), function in zip(real, ours, strict=True):
         setattr(owner, name, function)
     try:
@@ -246,16 +242,6 @@ def _on_read(clock: str, path: str) -> None:
     """Reject a clock read if the code in `path` is the user's."""
     if _guards and _guards[0].watches and not _is_ours(path):
         not_simulated(f"{clock}()")
-
-
-def _refusing(what: str, real: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(real)
-    def refusing(*args: Any, **kwargs: Any) -> Any:
-        if _guards and _guards[0].watches and not _is_django_connecting():
-            not_simulated(what)
-        return real(*args, **kwargs)
-
-    return refusing
 
 
 def _is_ours(path: str) -> bool:

@@ -26,7 +26,7 @@ TRIO = f"import runpy, trio_asyncio; runpy.run_module({APP!r}, run_name='__main_
         pytest.param(
             ["-c", TRIO],
             id="trio-asyncio",
-            marks=pytest.mark.skipif(sys.version_info >= (3, 14), reason="it needs Python < 3.14"),
+            marks=pytest.mark.xfail(strict=True, reason="no release of it runs on Python 3.15"),
         ),
     ],
 )

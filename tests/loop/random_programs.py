@@ -5,7 +5,8 @@
 
 `traces` prints one line for each seed. With a VERSION such as 3.13 the runs have the semantics of
 that version. Without one they use this Python's own task groups, locks and `as_completed`, as runs
-did before format level 3. `record` writes digests of those traces to `orders.json`.
+did before format level 3. `record` writes digests of those traces to `orders.json`. Run it in a
+checkout of dc66346a, which still runs on the two older Pythons.
 """
 
 from __future__ import annotations
@@ -21,11 +22,9 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from fusee.loop.gather import install_gather
 from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import install_ordered_set
 from fusee.loop.semantics import Semantics
-from fusee.loop.wait_for import install_wait_for
 from tests.support.fakes.loop_host import Run
 
 ORDERS = Path(__file__).with_name("orders.json")
@@ -249,8 +248,6 @@ def print_traces(first: str, last: str, version: str = "") -> None:
         major, minor = map(int, version.split("."))
     else:
         install_ordered_set()
-        install_wait_for()
-        install_gather()
         major, minor = sys.version_info[:2]
     for seed in range(int(first), int(last)):
         print(trace(seed, (major, minor)))

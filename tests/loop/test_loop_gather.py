@@ -7,10 +7,7 @@ from typing import Any
 
 import pytest
 
-from fusee.loop.gather import install_gather
 from tests.support.fakes.loop_host import finish, this_loop
-
-install_gather()
 
 
 def ended(value: Any = None, error: BaseException | None = None) -> asyncio.Future[Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import json
-import sys
 from typing import Any
 
 import pytest
@@ -64,10 +63,9 @@ def test_code_outside_of_runs_keeps_the_task_group_of_its_python() -> None:
             return True
         return False
 
-    assert asyncio.run(keeps_cancellation()) == (sys.version_info >= (3, 13))
+    assert asyncio.run(keeps_cancellation())
 
 
-@pytest.mark.skipif(sys.version_info < (3, 15), reason="TaskGroup.cancel() is new in Python 3.15")
 def test_a_group_that_is_cancelled_on_purpose_ends_without_an_error() -> None:
     async def main() -> bool:
         group: Any

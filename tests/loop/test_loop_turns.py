@@ -181,18 +181,6 @@ def test_finished_tasks_are_let_go() -> None:
     assert len(run.loop.tasks) < 50
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="asyncio keeps tasks in a list, not a set")
-def test_a_thousand_runs_do_not_slow_each_others_tasks_down() -> None:
-    # The first tasks of all runs have equal numbers, and asyncio keeps them in one set.
-    runs = [Run(asyncio.sleep(1)) for _ in range(1_000)]
-    assert {hash(run.task) for run in runs} == {1}
-    name = "_scheduled_tasks" if sys.version_info >= (3, 12) else "_all_tasks"
-    hashes = {hash(ref) for ref in getattr(asyncio.tasks, name).data}
-    assert len(hashes) >= len(runs)
-    for run in runs:
-        run.finish()
-
-
 def test_errors_nobody_awaits_are_kept_for_the_engine() -> None:
     async def fails() -> None:
         raise ValueError("dropped")

@@ -7,13 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from fusee.loop.wait_for import install_wait_for
 from tests.support.fakes.loop_host import Run, finish
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
-
-install_wait_for()
 
 
 async def within_wait_for(outcome: Awaitable[Any]) -> Any:
@@ -109,5 +106,4 @@ def test_the_hosts_wait_for_is_as_before() -> None:
             await asyncio.wait_for(asyncio.Event().wait(), 0.001)
         return asyncio.wait_for.__name__
 
-    install_wait_for()
     assert asyncio.run(main()) == "wait_for"

@@ -1,9 +1,8 @@
-"""From Python 3.14 on, annotations are evaluated when they are read (PEP 649).
+"""Annotations are evaluated when they are read (PEP 649).
 
 This file must not import `annotations` from `__future__`, which would turn them into strings.
 """
 
-import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -18,8 +17,6 @@ if TYPE_CHECKING:
     from decimal import Decimal
 
     from fusee import Context
-
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are not lazy")
 
 
 def test_the_context_may_be_imported_only_for_type_checkers() -> None:

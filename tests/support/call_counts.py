@@ -1,8 +1,8 @@
 """Count the Python calls that some work makes, and compare them with a budget.
 
-A count does not depend on the machine. It does depend on the Python version: 3.12 and later make
-no call for a comprehension, and asyncio changes. So a budget has two limits: a tight one for the
-calls of Fusee's own functions, and a wider one that includes the standard library.
+A count does not depend on the machine. It does depend on the Python version, because asyncio
+changes. So a budget has two limits: a tight one for the calls of Fusee's own functions, and a
+wider one that includes the standard library.
 """
 
 from __future__ import annotations

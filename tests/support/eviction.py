@@ -7,17 +7,13 @@ import gc
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
-from fusee.loop.gather import install_gather
 from fusee.loop.ordered import install_ordered_set
-from fusee.loop.wait_for import install_wait_for
 from tests.support.fakes.loop_host import Run, this_loop
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Coroutine
 
 install_ordered_set()
-install_wait_for()
-install_gather()
 
 Log = list[str]
 

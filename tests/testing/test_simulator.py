@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import subprocess
 import sys
 from datetime import timedelta
@@ -203,29 +202,10 @@ def hashes_by(python: str, hash_seed: str) -> str:
     return said.strip()
 
 
-def python_of(version: str) -> str | None:
-    """Return a Python of a version that has what Fusee needs, if this machine has one."""
-    for name in (f"{ROOT}/.venv-{version}/bin/python", f"python{version}"):
-        found = shutil.which(name)
-        if found and not subprocess.call([found, "-c", "import msgspec, pytest"], stderr=-3):
-            return found
-    return None
-
-
 @pytest.mark.real
 @pytest.mark.parametrize("hash_seed", ["0", "4711"])
 def test_a_seed_is_the_same_run_under_every_hash_seed(hash_seed: str) -> None:
     assert hashes_by(sys.executable, hash_seed) == str([hash_of(seed) for seed in SEEDS])
-
-
-@pytest.mark.real
-@pytest.mark.parametrize("version", ["3.11", "3.12", "3.13", "3.14", "3.15"])
-def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
-    python = python_of(version)
-    if python is None:
-        pytest.skip(f"no Python {version} with Fusee's dependencies on this machine")
-
-    assert hashes_by(python, "1") == str([hash_of(seed) for seed in SEEDS])
 
 
 @workflow

@@ -41,7 +41,7 @@ class Api:
                 "this command runs only in the pods of the Helm chart; see docs/run/kubernetes.md"
             )
             raise CommandFailed(ExitCode.USAGE, text) from None
-        # Unlike the default context of Python 3.13, this accepts the authority of an older
+        # Unlike the default context, this accepts the authority of an older
         # cluster, which has no key identifier.
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._tls.load_verify_locations(_ACCOUNT / "ca.crt")

@@ -39,7 +39,7 @@ _DIGEST_BYTES = 16
 _KNOWN_BYTES = _DIGEST_BYTES + 8
 """An entry of `UpdatesKnown.entries`: the digest of an update's ID, and the ordinal of its run."""
 _UPDATE = OpKind.UPDATE
-"""Looking up an enum member takes 0.1 µs on Python 3.11."""
+"""A global is quicker to look up than an enum member."""
 
 
 class UpdateStage(IntEnum):

@@ -362,5 +362,5 @@ def _shake_hands(
 
 
 def _verified_chain(connection: ssl.SSLObject) -> Chain:
-    # The public `get_verified_chain` needs Python 3.13, and returns bytes that `ssl` cannot parse.
+    # The public `get_verified_chain` returns bytes that `ssl` cannot parse.
     return [one.get_info() for one in vars(connection)["_sslobj"].get_verified_chain()]

@@ -19,9 +19,9 @@ import copy
 import functools
 import inspect
 import marshal
-import sys
 import types
 import typing
+from annotationlib import Format
 from collections import abc
 from inspect import Parameter
 from itertools import count
@@ -891,16 +891,10 @@ def _as_call(placed: Iterable[tuple[_Param, Any]]) -> tuple[tuple[Any, ...], dic
 def signature_of(fn: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
     """Return `inspect.signature(fn)`, leaving annotations with undefined names unresolved.
 
-    From Python 3.14 on, annotations are evaluated when they are first read (PEP 649). They may
-    name a class that is defined further down, or one that is imported only for type checkers.
+    Python evaluates annotations when they are first read. They may name a class that is defined
+    further down, or one that is imported only for type checkers.
     """
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return inspect.signature(
-            fn, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF
-        )
-    return inspect.signature(fn, follow_wrapped=follow_wrapped)
+    return inspect.signature(fn, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
 
 
 def _signature_of(fn: Any, skip_first: bool, *, follow_wrapped: bool = True) -> inspect.Signature:

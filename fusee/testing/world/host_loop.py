@@ -18,7 +18,6 @@ from types import FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from fusee.loop.current_loop import RunningLoop
-from fusee.loop.gather import install_gather
 from fusee.loop.tasks import WorkflowTask
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.sdk.current import CURRENT
@@ -38,7 +37,6 @@ T = TypeVar("T")
 
 ITERATION_US = 5
 CLOSES_MAX = 20
-_GATHERING = (asyncio.gather.__module__, install_gather.__module__)
 
 
 class _Timers:
@@ -160,7 +158,7 @@ class HostLoop(WorkflowLoop):
         if self._soon and self._due is None and not self._is_over:
             self._due = self._scheduler.after(self._iteration_us, self._iterate)
 
-    def create_task(  # type: ignore[override]
+    def create_task(
         self,
         coro: Coroutine[Any, Any, T],
         *,
@@ -240,7 +238,7 @@ def _handed_to(callback: Callable[..., object]) -> list[asyncio.Future[Any]]:
     They retrieve a task's error, so asyncio no longer reports it for the task. `gather` also
     creates its future without calling the loop.
     """
-    if not isinstance(callback, FunctionType) or callback.__module__ not in _GATHERING:
+    if not isinstance(callback, FunctionType) or callback.__module__ != "asyncio.tasks":
         return []
     cells = zip(callback.__code__.co_freevars, callback.__closure__ or (), strict=True)
     return [cell.cell_contents for name, cell in cells if name == "outer" and cell.cell_contents]

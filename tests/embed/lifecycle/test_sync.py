@@ -16,7 +16,6 @@ import pytest
 import fusee
 from fusee import Context, Engine, Query, Signal, SyncEngine, SyncRun, workflow
 from fusee.embed.calls import EngineCalls
-from fusee.embed.loop_bridge import STARTS_THREADS_AT_EXIT
 from tests.support.aio import in_loop
 from tests.support.children import environment
 
@@ -254,11 +253,7 @@ def test_a_process_that_ends_without_closing_lets_its_steps_finish(tmp_path: Pat
     _, errors = script(tmp_path, text).communicate()
     again = script(tmp_path, RESULT).communicate()
 
-    if STARTS_THREADS_AT_EXIT:
-        assert (errors, again) == ("", ("done\n", ""))
-    else:
-        assert "Traceback" not in errors
-        assert again == ("began\ndone\n", "")
+    assert (errors, again) == ("", ("done\n", ""))
 
 
 LATE_THREAD = """
@@ -277,7 +272,6 @@ threading.Thread(target=late).start()
 
 
 @pytest.mark.real
-@pytest.mark.skipif(not STARTS_THREADS_AT_EXIT, reason="this Python starts no thread at exit")
 def test_a_thread_that_outlives_the_main_thread_can_still_use_the_engine(tmp_path: Path) -> None:
     closed = "import atexit; atexit.register(lambda: print(engine.runtime.core.closing))"
 

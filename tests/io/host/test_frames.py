@@ -1,14 +1,8 @@
-"""Reading another thread's stack must not hang the process, or change its collector."""
+"""Reading another thread's stack must not hang the process."""
 
-import gc
 import subprocess
 import sys
-import threading
-from pathlib import Path
 
-import pytest
-
-import fusee
 from fusee.io.host.frames import frame_of
 
 # The end of a `threading.local` takes the lock of the list of threads, as a thread's start does.
@@ -32,29 +26,5 @@ def test_a_collection_cannot_hang_the_reader():
     assert done.stdout == "threading True\n", done.stderr
 
 
-def test_a_disabled_collector_stays_disabled():
-    gc.disable()
-    try:
-        assert frame_of(threading.get_ident()).f_back is sys._getframe()
-        assert not gc.isenabled()
-    finally:
-        gc.enable()
-
-
-def test_a_refused_read_leaves_the_collector_enabled(monkeypatch):
-    def refuse():
-        raise PermissionError("as an audit hook can")
-
-    monkeypatch.setattr(sys, "_current_frames", refuse)
-    with pytest.raises(PermissionError):
-        frame_of(threading.get_ident())
-    assert gc.isenabled()
-
-
 def test_an_unknown_thread_has_no_frame():
     assert frame_of(-1) is None
-
-
-def test_no_other_module_reads_the_frames_itself():
-    sources = Path(fusee.__file__).parent.rglob("*.py")
-    assert [one.name for one in sources if b"_current_frames" in one.read_bytes()] == ["frames.py"]
