@@ -1,11 +1,11 @@
 # The commands for working on Fusee. `make check` chooses among them, by .ci/ci/stages.py.
-# Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
+# Needs Python 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
 
 ifndef PYTHON
-PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
-	$$p -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 15))' 2>/dev/null \
+PYTHON := $(shell for p in python3 python3.15; do \
+	$$p -c 'import sys; sys.exit(sys.version_info[:2] != (3, 15))' 2>/dev/null \
 	&& { command -v $$p; break; }; done)
 endif
 
@@ -29,8 +29,8 @@ JOBS ?= 3
 PYTEST_OPTIONS := -q -n $(JOBS) --dist worksteal
 PYTEST := $(BIN)/python -m pytest $(PYTEST_OPTIONS)
 
-# .ci/optimized-python may have provided a faster build of the default Python. It lacks RWF_DSYNC and
-# pidfd_open, so it runs only the simulator and the tests that concern neither.
+# .ci/optimized-python may have provided a faster build of the default Python. It lacks RWF_DSYNC,
+# so it runs only the simulator and the tests that do not concern the log's writes.
 OPTIMIZED := $(wildcard .venv/optimized/bin/python)
 FAST_PYTHON := $(or $(OPTIMIZED),$(BIN)/python)
 FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
@@ -84,14 +84,14 @@ demo-cluster: $(CLUSTER) ## kill the primary of a group five times and deploy a 
 demo-server: $(CLUSTER) ## kill and pause workers and their server while they process orders, and check the result
 	@$(BIN)/python -m cluster.local.server_demo
 
-demo-fleets: $(CLUSTER) $(SHOP)/dist/main.js ## kill servers, fleets in Python and TypeScript and a pool's processes under load, and move a workflow; needs Node 20 or later
+demo-fleets: $(CLUSTER) $(SHOP)/dist/main.js ## kill servers, fleets in Python and TypeScript and a pool's processes under load, and move a workflow; needs Node 26 or later
 	@$(BIN)/python -m cluster.local.fleets_demo $(ARGS)
 
 demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the middle of an answer; needs no API key
 	@$(BIN)/python -m examples.agent $(ARGS)
 
 demo-languages: $(CLUSTER) $(NODE_WORKER)/dist/worker.js java-examples rust-examples ## call steps in five languages from one workflow; needs Node, Go, Maven and Rust
-	@command -v go > /dev/null || { echo "the step in Go needs Go 1.24 or later"; exit 1; }
+	@command -v go > /dev/null || { echo "the step in Go needs Go 1.27 or later"; exit 1; }
 	@go -C examples/five_languages/go build -o ../../../build/go_worker
 	@$(BIN)/python -m examples.five_languages
 
@@ -109,7 +109,7 @@ test: lint ## run lint, type checks, and the engine's quick tests
 	@$(MAKE) --no-print-directory -j 2 types unit-pure
 	@$(MAKE) --no-print-directory unit-io
 
-test-all: test test-addons test-real test-slow test-manual-python test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
+test-all: old-python test test-addons test-real test-slow test-manual-python test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -120,6 +120,9 @@ types: $(DEV) ## run pyright and mypy in strict mode, on the package and on samp
 	@$(BIN)/pyright --warnings & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
 
 tools: $(DEV) $(TLC) # Only install the development tools.
+
+old-python: $(DEV) # Only install the Python on which the tests run earlier releases.
+	@.ci/old-python $(BIN)/python
 
 unit: unit-pure unit-io test-addons
 
@@ -155,7 +158,7 @@ unit-manual: $(DEV)
 test-manual-python: $(DEV) ## run the Python programs and the commands of the manual
 	@$(PYTEST) -m 'manual and (slow or real)'
 
-test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
+test-compat: old-python ## test what each release stored and offered, and the upgrades from it
 	@$(PYTEST) $(COMPAT_TESTS)
 
 # CI runs test-compat as two stages. The second has the slow tests of the releases before the last.
@@ -212,9 +215,6 @@ test-levels: $(DEV) ## run a part of the tests of the public API on runs of earl
 	@$(call at_level,4)
 	@$(call at_level,5)
 
-test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
-	@VERSIONS="$(VERSIONS)" .ci/other-pythons $(BIN)/python $(PYTEST_OPTIONS)
-
 test-floors: test-core-floors test-agent-floors ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
 
 test-core-floors: $(DEV)
@@ -232,8 +232,6 @@ test-agent-floors: $(DEV)
 test-newest-agents: $(DEV) ## replay the stored agent runs on the newest version of each framework
 	@.ci/newest-agents $(BIN)/python $(PYTEST_OPTIONS)
 
-# If test-pythons has set up 3.14, use it: test-pythons leaves tests/embed and tests/compat to this run.
-LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
 # The tests of the store and of the log's writer create no event loop.
 LOOP_ENGINE_TESTS := $(addprefix tests/,client embed engine executor runtime telemetry test_loop_option.py)
 LOOP_SYSTEM_TESTS := $(addprefix tests/,admin cli compat io node offline) --ignore tests/io/wal
@@ -243,19 +241,17 @@ GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
 test-loops: test-loops-engine test-loops-system ## run the engine, group and CLI tests on uvloop, and the group tests without it
 
 test-loops-system: $(DEV)
-	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_SYSTEM_TESTS)
+	@$(PYTEST) -m 'not slow' --loop uvloop $(LOOP_SYSTEM_TESTS)
 
 test-loops-engine: $(DEV)
-	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_ENGINE_TESTS)
-	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop asyncio $(GROUP_TESTS)
+	@$(PYTEST) -m 'not slow' --loop uvloop $(LOOP_ENGINE_TESTS)
+	@$(PYTEST) -m 'not slow' --loop asyncio $(GROUP_TESTS)
 
-# A tracer changes the most on 3.11. If that is not the default, test-pythons has set it up.
-TRACED_PYTHON = $(shell test -x .venv-3.11/bin/python && echo .venv-3.11/bin || echo $(BIN))/python
 TRACED := $(addprefix tests/,loop/test_loop_asyncgens loop/test_loop_asyncio testing/test_simulator \
 	embed/replay/test_async_generators embed/runs/test_ends embed/steps/test_steps)
 
-test-traced: $(DEV) ## run a part of the tests under coverage, on Python 3.11
-	@$(TRACED_PYTHON) -m coverage run --data-file=build/coverage --source=fusee \
+test-traced: $(DEV) ## run a part of the tests under coverage
+	@$(BIN)/python -m coverage run --data-file=build/coverage --source=fusee \
 		-m pytest -q -m 'not slow and not real' $(TRACED:%=%.py)
 
 test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it installs: MinIO, or else moto
@@ -268,9 +264,10 @@ test-chat-model: $(DEV) $(NODE_MODULES) ## kill each agent integration while a r
 test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
 	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS) tests/integrations
 
-test-django-6: $(DEV) ## test the backend for django.tasks on Django 6 and with Wagtail, which it installs
-	@.ci/django-6 $(BIN)/python $(PYTEST_OPTIONS) $(addprefix tests/integrations/,wagtail_checks.py \
-		test_django_steps.py test_django_tasks.py)
+test-djangos: $(DEV) ## test the backend for django.tasks with Wagtail, and on Django 5.2 with the backport; installs both
+	@.ci/djangos $(BIN)/python wagtail $(PYTEST_OPTIONS) tests/integrations/wagtail_checks.py
+	@.ci/djangos $(BIN)/python django-5 $(PYTEST_OPTIONS) tests/integrations/test_django_steps.py \
+		tests/integrations/test_django_tasks.py
 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
@@ -430,7 +427,7 @@ bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python for x86-64
 	@$(BIN)/python -m bundle.go
 	@$(BIN)/python -m bundle.rust
 	@if command -v mvn > /dev/null; then $(BIN)/python -m bundle.java; \
-		else echo "left out dist/maven: the Java SDK needs Maven and JDK 17 or later"; fi
+		else echo "left out dist/maven: the Java SDK needs Maven and JDK 25 or later"; fi
 
 # These run in a root without a C library, on each processor. tests/bundle/empty_root.py names the tools.
 ROOT_CHECKS := $(patsubst %,tests/bundle/%_checks.py,folder glibc network command)
@@ -488,13 +485,13 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 	@$(BIN)/python -m bench.engines $(ARGS)
 
 clean: typescript-clean java-clean rust-clean ## remove everything that the other targets created
-	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	rm -rf .venv .venv-releases .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf .venv-chat-model .venv-wagtail .venv-oldest-pydantic fusee/record/codec/_native.abi3.so
+	rm -rf .venv-chat-model .venv-wagtail .venv-django-5 .venv-oldest-pydantic fusee/record/codec/_native.abi3.so
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml fusee/record/codec/_native.c
-	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv on $$($(PYTHON) --version)"
 	@test "$$($(BIN)/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv \
 		|| { echo "no venv module: on Debian and Ubuntu, apt install python3-venv"; exit 1; }
@@ -533,7 +530,7 @@ $(BUNDLE_TOOLS) $(ARM_TOOLS): .venv-conda-%/conda-meta:
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml
-	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv-ansible"
 	@test "$$(.venv-ansible/bin/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv-ansible
 	@.venv-ansible/bin/python -m pip install -qq --upgrade 'pip>=25.1'
@@ -542,7 +539,7 @@ $(ANSIBLE): pyproject.toml
 
 # The site's tools have their own environment too. They read the source without importing it.
 $(DOCS): pyproject.toml
-	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv-docs"
 	@test "$$(.venv-docs/bin/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv-docs
 	@.venv-docs/bin/python -m pip install -qq --upgrade 'pip>=25.1'

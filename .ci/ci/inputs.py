@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from ci.stage import Stage
 
-COMMON = "Makefile *.mk pyproject.toml LICENSE-* .ci/setup .ci/missing .ci/optimized-python"
+COMMON = "Makefile *.mk pyproject.toml LICENSE-* .ci/setup .ci/missing .ci/*-python"
 """The inputs of every stage."""
 
 _COLLECTIONS = ("cluster", "examples")

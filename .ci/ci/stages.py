@@ -18,7 +18,7 @@ _SIMULATED = f"sim tests/sim {_DURABILITY} " + _below(
     "fusee", "api archive client engine journal replay runtime server testing worker"
 )
 _SIMULATOR = "fusee sim"
-_INTERPRETER = "fusee/loop fusee/record fusee/sdk tests/loop tests/record .ci/other-pythons"
+_INTERPRETER = "fusee/loop fusee/record fusee/sdk tests/loop tests/record"
 _LOOPS = f"{_INTERPRETER} fusee/embed fusee/executor fusee/io fusee/runtime"
 _HOSTED = "conformance fusee/host fusee/step_worker fusee/web/api protocol"
 _PUBLIC = "tests/support/release.py tests/compat/targets.mk"
@@ -77,27 +77,14 @@ def _libraries(sdk: str, minutes: float) -> Stage:
     )
 
 
-def _python(version: str, minutes: float, targets: str = "test-pythons") -> Stage:
-    return Stage(
-        f"python-{version}",
-        minutes,
-        f"make {targets} VERSIONS={version}",
-        _INTERPRETER,
-        f"{_ENGINE_TESTS} {_PAGES} cluster/deploy/prometheus "
-        + _below("tests", "budgets compat io node telemetry testing"),
-        f".venv-{version}",
-    )
-
-
 def _loops(part: str, minutes: float) -> Stage:
     return Stage(
         f"loops-{part}",
         minutes,
-        f"make test-pythons VERSIONS=3.14 SET_UP_ONLY=1 && make test-loops-{part}",
+        f"make test-loops-{part}",
         _LOOPS,
         f"{_ENGINE_TESTS} {_PAGES} cluster/deploy/prometheus "
         + _below("tests", "compat io node telemetry test_loop_option.py"),
-        ".venv-3.14",
     )
 
 
@@ -122,7 +109,7 @@ _REAL_PROCESSES = (
         "make test-real",
         f"fusee tests {_OWN_STAGES} bench cluster/crashtest cluster/local conformance examples"
         " Makefile .ci/ci .ci/run .ci/setup .ci/missing .ci/chromium .ci/nginx"
-        " .ci/optimized-python !examples/*_shop !examples/manual",
+        " .ci/*-python !examples/*_shop !examples/manual",
         f"{_PAGES} {_BOTH_SIDES} .ci .github .gitignore",
         f"cc curl node strace {_BROWSER}",
     ),
@@ -316,13 +303,13 @@ _INTEGRATIONS = (
         "node chromium",
     ),
     Stage(
-        "django-6",
+        "djangos",
         2.0,
-        "make test-django-6",
-        "fusee/integrations/django .ci/django-6 "
+        "make test-djangos",
+        "fusee/integrations/django .ci/djangos "
         + _below("tests/integrations", "*django*.py tasks_project wagtail_checks.py"),
         "fusee bench .ci/postgresql .ci/pgbouncer",
-        f"{_POSTGRESQL} .venv-wagtail",
+        f"{_POSTGRESQL} .venv-wagtail .venv-django-5",
     ),
     Stage(
         "s3",
@@ -454,11 +441,7 @@ _SDKS = (
 )
 
 _PLATFORMS = (
-    _python("3.11", 0.5, "test-pythons test-traced"),
-    _python("3.12", 4.0),
-    _python("3.13", 4.0),
-    _python("3.14", 2.5),
-    _python("3.15", 4.2),
+    Stage("traced", 0.5, "make test-traced", _INTERPRETER, "tests/embed tests/testing"),
     _loops("engine", 4.5),
     _loops("system", 5.5),
     Stage(

@@ -53,32 +53,39 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-node@v5
         if: contains(matrix.tools, 'node')
         with:
-          node-version: "20"
+          node-version: "26"
       - uses: actions/setup-go@v6
         if: contains(matrix.tools, 'go')
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: go/*/go.sum
       - uses: actions/setup-java@v5
         if: contains(matrix.tools, 'java')
         with:
           distribution: temurin
-          java-version: "17"
+          java-version: "25"
+      - name: Install Maven
+        if: contains(matrix.tools, 'maven')
+        run: |
+          command -v mvn || { sudo apt-get -qq update && sudo apt-get -qq install --no-install-recommends maven; }
+          cd "$RUNNER_TEMP"
+          mvn --batch-mode --quiet dependency:copy -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=.
+          tar -xzf apache-maven-3.10.3-bin.tar.gz
+          echo "$PWD/apache-maven-3.10.3/bin" >> "$GITHUB_PATH"
       - name: Install Rust
         if: contains(matrix.tools, 'rust')
         run: |
-          rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
-          rustup default 1.95
-      - name: Install strace and Maven, allow user namespaces, and let kind watch enough files
+          rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt
+          rustup default 1.100
+      - name: Install strace, allow user namespaces, and let kind watch enough files
         run: |
           sudo apt-get -qq update
           sudo apt-get -qq install --no-install-recommends strace
-          command -v mvn || sudo apt-get -qq install --no-install-recommends maven
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
           sudo sysctl fs.inotify.max_user_instances=1024 fs.inotify.max_user_watches=524288
       # The lab of `make demo-kubernetes` needs cgroup v1, which this runner lacks.
@@ -126,6 +133,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: make demo
       - run: make test

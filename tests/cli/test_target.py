@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 
 import pytest
 
@@ -11,7 +10,7 @@ from fusee.api import requests
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.target.caller import Target
 from fusee.offline.directory import read_superblock
-from tests.support.release import release_environment, unpack_release
+from tests.support.release import old_python_environment, python_of
 
 TIMEOUT_S = 300
 FIRST_RELEASE = """
@@ -50,11 +49,10 @@ def test_a_closed_directory_is_only_read_until_a_request_needs_an_engine(shop_di
 
 
 @pytest.mark.real
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14")
 def test_an_engine_of_the_first_release_gets_the_messages_that_it_knows(tmp_path):
-    environment = release_environment(unpack_release(tmp_path / "release"))
+    environment = old_python_environment(tmp_path / "release")
     target = Target(tmp_path / "data", TIMEOUT_S)
-    command = [sys.executable, "-c", FIRST_RELEASE, target.directory]
+    command = [python_of(environment), "-c", FIRST_RELEASE, target.directory]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 
     with subprocess.Popen(command, env=environment, text=True, **pipes) as engine:

@@ -13,16 +13,16 @@ SEMVER_CHECKS := build/semver-checks-$(SEMVER_CHECKS_VERSION)/bin/cargo-semver-c
 needs = command -v $(1) > /dev/null || { .ci/missing "$(2)"; exit 1; }
 
 needs-go:
-	@$(call needs,go,the checks of the Go SDK need Go 1.26 or later)
+	@$(call needs,go,the checks of the Go SDK need Go 1.27 or later)
 
 needs-maven:
-	@$(call needs,mvn,the checks of the Java SDK need Maven and JDK 17 or later)
+	@$(call needs,mvn,the checks of the Java SDK need Maven and JDK 25 or later)
 
 needs-cargo:
-	@$(call needs,cargo,the checks of the Rust SDK need Rust 1.95 or later)
+	@$(call needs,cargo,the checks of the Rust SDK need Rust 1.100 or later)
 
 needs-npm:
-	@$(call needs,npm,the checks of the TypeScript SDK need Node 20 or later)
+	@$(call needs,npm,the checks of the TypeScript SDK need Node 26 or later)
 
 $(APIDIFF): | needs-go
 	@echo "environment: apidiff"

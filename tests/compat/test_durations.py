@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 
 import pytest
 
 from fusee import Engine
 from tests.compat import duration_workflows as app
 from tests.support.aio import in_loop
-from tests.support.release import release_environment, unpack_release
+from tests.support.release import old_python_environment, python_of
 
 
 @pytest.fixture
 def seen_by_release(tmp_path):
     """Let the release begin a run in `data`, and return what came of each of its durations."""
-    environment = release_environment(unpack_release(tmp_path / "release"))
-    command = [sys.executable, app.__file__, tmp_path / "data"]
+    environment = old_python_environment(tmp_path / "release")
+    command = [python_of(environment), app.__file__, tmp_path / "data"]
     return subprocess.check_output(command, env=environment, text=True, timeout=300).splitlines()
 
 
 @pytest.mark.real
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14")
 @in_loop
 async def test_a_run_of_the_release_replays_with_the_errors_that_it_caught(
     seen_by_release, tmp_path

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 
 import pytest
 
 from fusee import Engine
 from tests.compat import legacy_workflows as app
 from tests.support.aio import in_loop
-from tests.support.release import release_environment, unpack_release
+from tests.support.release import old_python_environment, python_of
 
 RESUME = f"import asyncio, sys, {app.__name__} as app; asyncio.run(app.resume(sys.argv[1]))"
 
@@ -18,10 +17,13 @@ RESUME = f"import asyncio, sys, {app.__name__} as app; asyncio.run(app.resume(sy
 @pytest.fixture
 def seen_by_release(tmp_path):
     """Let the release begin a run as a script, resume it as a module, and say what it saw."""
-    environment = release_environment(unpack_release(tmp_path / "release"))
+    environment = old_python_environment(tmp_path / "release")
     printed = [
         subprocess.check_output(
-            [sys.executable, *program, tmp_path / "data"], env=environment, text=True, timeout=300
+            [python_of(environment), *program, tmp_path / "data"],
+            env=environment,
+            text=True,
+            timeout=300,
         )
         for program in ([app.__file__], ["-c", RESUME])
     ]
@@ -30,7 +32,6 @@ def seen_by_release(tmp_path):
 
 @pytest.mark.real
 @pytest.mark.slow
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14")
 @in_loop
 async def test_a_run_of_the_release_takes_the_same_branches_live_and_on_replay(
     seen_by_release, tmp_path

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
-
-import pytest
 
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
@@ -13,11 +10,7 @@ from fusee.log.segment import DATA_START, segment_name
 from tests.support.fakes.ram_device import BLOCK_SIZE, RamDevice
 from tests.support.groups.members import MEMBERS, MemberLog
 from tests.support.logs import GROUP
-from tests.support.release import release_environment, unpack_release
-
-pytestmark = pytest.mark.skipif(
-    sys.version_info >= (3, 14), reason="the release refuses Python 3.14"
-)
+from tests.support.release import old_python_environment, python_of
 
 READ_LOG = """
 import sys
@@ -47,9 +40,10 @@ def test_the_release_reads_a_repaired_log(tmp_path):
     for name, content in device.content.items():
         (tmp_path / "replica" / name).write_bytes(content)
 
+    environment = old_python_environment(tmp_path / "release")
     read = subprocess.run(
-        [sys.executable, "-c", READ_LOG, tmp_path / "replica"],
-        env=release_environment(unpack_release(tmp_path / "release")),
+        [python_of(environment), "-c", READ_LOG, tmp_path / "replica"],
+        env=environment,
         capture_output=True,
         text=True,
         check=False,

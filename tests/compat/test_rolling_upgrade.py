@@ -1,10 +1,12 @@
-"""A group of real processes is upgraded from each release, one replica at a time, under load."""
+"""A group of real processes is upgraded from each release, one replica at a time, under load.
+
+The release runs on Python 3.13, so each replica changes its Python too.
+"""
 
 from __future__ import annotations
 
 import shutil
 import subprocess
-import sys
 from itertools import count
 
 import pytest
@@ -13,11 +15,10 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from tests.support.apps.order_replica import STEPS
 from tests.support.groups.clusters import NAMES
 from tests.support.groups.order_group import HANG_S, OrderGroup, order_group
-from tests.support.release import RELEASE, RELEASES, release_environment, unpack_release
+from tests.support.release import RELEASES, old_python_environment, python_of
 from tests.web.test_overview import command_ui, totals_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
-BEFORE_3_14 = pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses 3.14")
 LIVES = count()
 OVERVIEW_LEVEL = 5
 
@@ -62,20 +63,14 @@ def levels(group: OrderGroup) -> tuple[int, list[int]]:
         group.until_healthy()
 
 
-@pytest.mark.parametrize(
-    ("commit", "old"),
-    [
-        pytest.param(commit, level, marks=[BEFORE_3_14] if commit == RELEASE else [])
-        for commit, level in RELEASES.items()
-    ],
-)
+@pytest.mark.parametrize(("commit", "old"), RELEASES.items())
 def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_path, commit, old):
-    release = release_environment(unpack_release(tmp_path / "release", commit))
+    release = old_python_environment(tmp_path / "release", commit)
     with order_group(tmp_path) as group:
         for name in NAMES:
             group.start(name, release)
         group.until_blank(*NAMES)
-        init = [sys.executable, "-m", "fusee.cli", "cluster", "init", "--seed", group.seeds]
+        init = [python_of(release), "-m", "fusee.cli", "cluster", "init", "--seed", group.seeds]
         subprocess.run(init, env=release, check=True, capture_output=True, timeout=HANG_S)
         for name in NAMES:
             put_under_load(group, name)

@@ -112,14 +112,14 @@ async def _fill(directory: str) -> None:
 
 def _record() -> None:
     from tests.compat.record_fixture import without_machine
-    from tests.support.release import release_environment, unpack_release
+    from tests.support.release import old_python_environment, python_of
 
     assert not FIXTURE.exists(), f"{FIXTURE} must not change"
     with tempfile.TemporaryDirectory() as folder:
         data = Path(folder, "data")
         for commit, stage, code in ("1aa9035", "start", 0), ("ae4dc75d", "fill", -signal.SIGKILL):
-            environment = release_environment(unpack_release(Path(folder, commit), commit))
-            command = [sys.executable, "-m", __spec__.name, stage, data]
+            environment = old_python_environment(Path(folder, commit), commit)
+            command = [python_of(environment), "-m", __spec__.name, stage, data]
             assert subprocess.call(command, env=environment) == code
         with tarfile.open(FIXTURE, "w:xz") as archive:
             archive.add(data, ".", filter=without_machine)

@@ -1,6 +1,6 @@
 """A Django project in a temporary directory, with its processes.
 
-They run on `DJANGO_PYTHON` if that is set, as `make test-django-6` does.
+They run on `DJANGO_PYTHON` if that is set, as `make test-djangos` does.
 """
 
 import json

@@ -5,8 +5,11 @@ from __future__ import annotations
 import io
 import os
 import subprocess
+import sys
 import tarfile
 from pathlib import Path
+
+import pytest
 
 ROOT = Path(__file__).parents[2]
 RELEASE = "1aa9035"
@@ -26,6 +29,8 @@ RELEASES = {
 }
 """The commit and the format level of each release, the oldest first. Append each new release."""
 PREVIOUS_RELEASE = list(RELEASES)[-1]
+OLD_PYTHON = ROOT / ".venv-releases/bin/python"
+"""Python 3.13, from `.ci/old-python`. The first release refuses later versions."""
 
 
 def releases_since(first: str) -> list[str]:
@@ -58,3 +63,17 @@ def release_environment(unpacked: Path) -> dict[str, str]:
         "PYTHONPATH": os.pathsep.join([str(unpacked), str(ROOT)]),
         "PYTHONSAFEPATH": "1",
     }
+
+
+def old_python_environment(directory: Path, commit: str = RELEASE) -> dict[str, str]:
+    """Unpack a release, and return its environment, for which `python_of` is the old Python."""
+    if not OLD_PYTHON.exists():
+        report = pytest.fail if os.environ.get("CI_NEEDS_ALL_TOOLS") else pytest.skip
+        report("the release needs Python 3.13: run `make old-python`")
+    environment = release_environment(unpack_release(directory, commit))
+    return {**environment, "RELEASE_PYTHON": str(OLD_PYTHON)}
+
+
+def python_of(environment: dict[str, str] | None) -> str:
+    """Return the Python that runs the programs of an environment."""
+    return (environment or {}).get("RELEASE_PYTHON", sys.executable)

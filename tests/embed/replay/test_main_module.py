@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support.children import environment
-from tests.support.release import release_environment, unpack_release
+from tests.support.release import old_python_environment, python_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -94,7 +93,7 @@ def run_store(folder: Path, way: str, variables: dict[str, str]) -> str:
     (folder / "billing.py").write_text(BILLING)
     variables["PYTHONPATH"] += f":{folder}"
     done = subprocess.run(
-        [sys.executable, *WAYS[way]],
+        [python_of(variables), *WAYS[way]],
         cwd=folder,
         env=variables,
         capture_output=True,
@@ -118,7 +117,7 @@ def test_a_run_goes_on_however_its_file_is_loaded(tmp_path: Path, first: str, se
 def test_a_run_that_the_release_began_finds_its_values_but_keeps_its_step_names_and_errors(
     tmp_path: Path,
 ) -> None:
-    run_store(tmp_path, "script", release_environment(unpack_release(tmp_path / "release")))
+    run_store(tmp_path, "script", old_python_environment(tmp_path / "release"))
 
     # As in the release, an error of the script is a `StepFailed` once the file is imported.
     assert run_store(tmp_path, "import", environment()) == "3 Stock.take\n"
