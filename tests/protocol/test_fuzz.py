@@ -63,7 +63,7 @@ def test_the_parser_accepts_or_refuses_each_line(parser):
     [
         (b'{"type":"stray","run":1,"site":"\\ud800"}', "half of a surrogate pair"),
         (b'{"type":"stray","run":1,"site":"\xff"}', "(?i)utf-8"),
-        (b'{"type":"finish","token":1,"value":' + b"[" * 100_000, "nested too deeply"),
+        (b'{"type":"finish","token":1,"value":' + b"[" * 2_000_000, "nested too deeply"),
         (b'{"type":"close","drain":1e400}', "out of range"),
     ],
     ids=["surrogate", "bytes", "nesting", "number"],
