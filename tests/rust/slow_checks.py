@@ -137,14 +137,21 @@ def test_a_program_that_aborts_at_a_panic_gets_a_diagnostic(tmp_path):
     """Cargo would rebuild every dependency for this profile, so rustc builds only the SDK."""
     build = ["cargo", "build", "-q", "--locked", "--example", "conformance", *FEATURES]
     lines = subprocess.check_output([*build, "--message-format=json"], cwd=CRATE).splitlines()
+    artifacts = [json.loads(line) for line in lines]
+    folders = {Path(path).parent for one in artifacts for path in one.get("filenames", ())}
     libraries = {
         artifact["target"]["name"]: path
-        for artifact in map(json.loads, lines)
+        for artifact in artifacts
         for path in artifact.get("filenames", ())
         if path.endswith(".rlib")
     }
     manifest = tomllib.loads((CRATE / "Cargo.toml").read_text())
-    rustc = ["rustc", "--edition=2024", "-Cpanic=abort", f"-Ldependency={CRATE}/target/debug/deps"]
+    rustc = [
+        "rustc",
+        "--edition=2024",
+        "-Cpanic=abort",
+        *(f"-Ldependency={one}" for one in folders),
+    ]
     required = [name for name, entry in manifest["dependencies"].items() if "optional" not in entry]
     rustc += [f"--extern={name}={libraries[name]}" for name in required]
     (tmp_path / "main.rs").write_text(
