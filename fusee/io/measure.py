@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.io.disk.aligned_memory import aligned_memory
-from fusee.io.disk.durable_files import drop_cache
+from fusee.io.disk.durable_files import drop_cache, names_in
 from fusee.io.disk.write_methods import Method, open_flags, put_of, sync_file
 
 if sys.platform != "win32":
@@ -104,7 +104,7 @@ def remove_abandoned(directory: Path) -> list[str]:
     One that cannot be removed, such as another user's, is skipped: it only wastes some space.
     """
     removed: list[str] = []
-    for path in sorted(directory.glob(f"{SCRATCH_PREFIX}*")):
+    for path in [directory / one for one in names_in(directory) if one.startswith(SCRATCH_PREFIX)]:
         with suppress(OSError):
             fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:

@@ -13,6 +13,7 @@ from fusee.io.disk.write_methods import short_write, sync_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from pathlib import Path
 
 UNFINISHED = ".new"
 """The suffix of a file that is still being created. A leftover file of this kind may be removed."""
@@ -83,3 +84,15 @@ def _write_all(fd: int, chunk: bytes | memoryview) -> None:
         if written == 0:
             raise short_write(0, len(view), os.lseek(fd, 0, os.SEEK_CUR))
         view = view[written:]
+
+
+def names_in(directory: Path) -> list[str]:
+    """Return the sorted names in a directory, or none if it cannot be listed.
+
+    `Path.glob` imports modules at its first call, which fails in a process that has changed its
+    user and may no longer read the standard library.
+    """
+    try:
+        return sorted(os.listdir(directory))
+    except OSError:
+        return []

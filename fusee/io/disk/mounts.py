@@ -14,6 +14,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from fusee.io.disk.durable_files import names_in
+
 PowerLossProtection = Literal["yes", "no", "unknown"]
 
 _FEW_INODES = 100
@@ -112,10 +114,10 @@ def disk_at(entry: Path) -> DiskInfo | None:
     block = entry.resolve()
     if (block / "partition").exists():
         block = block.parent
-    below = sorted((block / "slaves").glob("*"))
+    below = names_in(block / "slaves")
     # For LVM or dm-crypt on one disk, describe that disk. Several disks have no single answer.
     if len(below) == 1:
-        return disk_at(below[0])
+        return disk_at(block / "slaves" / below[0])
     name = block.name
     cache = _read(block / "queue" / "write_cache")
     return DiskInfo(
