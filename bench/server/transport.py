@@ -72,7 +72,9 @@ class Transports(ExitStack):
     def __init__(self) -> None:
         super().__init__()
         ours, theirs = (self.enter_context(end) for end in socket.socketpair())
-        memory_fd, *event_fds = ring_fds = os.memfd_create("ring"), os.eventfd(0), os.eventfd(0)
+        # A Python that was built for an old C library lacks `os.memfd_create`.
+        memory_fd = os.open("/dev/shm", os.O_RDWR | os.O_TMPFILE, 0o600)
+        _, *event_fds = ring_fds = memory_fd, os.eventfd(0), os.eventfd(0)
         for fd in ring_fds:
             self.callback(os.close, fd)
         os.ftruncate(memory_fd, 2 * RING_BYTES)

@@ -149,7 +149,7 @@ def test_a_record_waits_for_an_earlier_write_that_is_still_in_flight():
 
 FASTEST_FLUSH = """
 import os, timeit
-fd = os.memfd_create("fast")
+fd = os.open("/dev/shm", os.O_RDWR | os.O_TMPFILE, 0o600)
 synchronous = os.open(f"/proc/self/fd/{fd}", os.O_RDWR | os.O_DSYNC)
 flushes = (
     lambda: os.fsync(fd),
@@ -164,7 +164,7 @@ print(min(min(timeit.repeat(flush, number=1)) for flush in flushes))
 
 @needs_cc
 @pytest.mark.real
-@pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no memory files")
+@pytest.mark.skipif(not hasattr(os, "O_TMPFILE"), reason="only Linux has files without a name")
 def test_the_slow_flush_delays_every_kind_of_durable_write(tmp_path):
     variables = os.environ | preloading("slow_flush", tmp_path)
 
