@@ -15,6 +15,7 @@ from fusee.integrations.sqlalchemy import metadata
 @click.group()
 def main() -> None:
     """A ledger in which Ada and Bob begin with 1,000 cents each."""
+    click.get_current_context().call_on_close(app.sql.dispose)
     metadata.create_all(app.sql)  # A real application adds it to its Alembic migrations.
     app.Base.metadata.create_all(app.sql)
     with Session(app.sql) as session, session.begin():
