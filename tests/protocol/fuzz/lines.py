@@ -31,7 +31,7 @@ INTEGERS = [
 NUMBERS = [*INTEGERS, b"0.001", b"1.0", b"19.90", b"1E+3", b"1e18", b"1e308", b"1e400", b"1e-400"]
 NESTED = [
     opening * depth + b"0" + closing * depth
-    for depth in (65, 200, 480, 900, 100_000)
+    for depth in (65, 200, 480, 900, 50_000, 400_000)  # Only the last overflows a stack of 8 MiB.
     for opening, closing in ((b"[", b"]"), (b'{"cause":', b"}"))
 ]
 OBJECTS = [
