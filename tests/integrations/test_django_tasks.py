@@ -242,7 +242,8 @@ def test_encrypted_tasks_go_on_in_another_process(site, url, mode):
 
 def test_celery_can_import_the_module_tasks_where_django_has_no_tasks():
     code = """if True:
-        import sys
+        import django, sys
+        django.VERSION = (5, 2, 0, "final", 0)
         sys.modules["django.tasks"] = sys.modules["django_tasks"] = None
         from fusee.integrations.django import tasks
         print("imported")
