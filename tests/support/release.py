@@ -29,8 +29,6 @@ RELEASES = {
 }
 """The commit and the format level of each release, the oldest first. Append each new release."""
 PREVIOUS_RELEASE = list(RELEASES)[-1]
-OLD_PYTHON = ROOT / ".venv-releases/bin/python"
-"""Python 3.13, from `.ci/old-python`. The first release refuses later versions."""
 
 
 def releases_since(first: str) -> list[str]:
@@ -65,13 +63,19 @@ def release_environment(unpacked: Path) -> dict[str, str]:
     }
 
 
+def old_python() -> Path:
+    """Return the Python 3.13 of `.ci/old-python`. Without it, skip the test, or in CI fail it."""
+    python = ROOT / ".venv-releases/bin/python"
+    if not python.exists():
+        report = pytest.fail if os.environ.get("CI_NEEDS_ALL_TOOLS") else pytest.skip
+        report("this test needs Python 3.13: run `make old-python`")
+    return python
+
+
 def old_python_environment(directory: Path, commit: str = RELEASE) -> dict[str, str]:
     """Unpack a release, and return its environment, for which `python_of` is the old Python."""
-    if not OLD_PYTHON.exists():
-        report = pytest.fail if os.environ.get("CI_NEEDS_ALL_TOOLS") else pytest.skip
-        report("the release needs Python 3.13: run `make old-python`")
     environment = release_environment(unpack_release(directory, commit))
-    return {**environment, "RELEASE_PYTHON": str(OLD_PYTHON)}
+    return {**environment, "RELEASE_PYTHON": str(old_python())}
 
 
 def python_of(environment: dict[str, str] | None) -> str:

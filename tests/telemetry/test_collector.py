@@ -8,33 +8,40 @@ import socket
 import subprocess
 import sys
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from cluster.local.ports import free_ports
 from fusee.cli.main import cli
+from tests.real.capabilities import needs
 from tests.support.children import ROOT, environment
+from tests.support.release import old_python
 from tests.support.waiting import wait_until
 from tests.support.web import Client
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, needs("linux")]
 
 
 @pytest.fixture
 def collector(tmp_path):
     """Start Rotel; yield its port, and a function that returns what it has received as text."""
-    rotel = pytest.importorskip("rotel", reason="the collector has no wheel for this platform")
+    python = old_python()
+    libraries = python.resolve().parents[1] / "lib"  # The collector links to libpython.
     http, grpc = free_ports(2)
     output = tmp_path / "collector.log"
     command = [
-        Path(rotel.__path__[0], "rotel-agent"),
+        python.parents[1] / "lib/python3.13/site-packages/rotel/rotel-agent",
         *("start", "--exporter", "blackhole"),
         *("--otlp-http-endpoint", f"127.0.0.1:{http}", "--otlp-grpc-endpoint", f"127.0.0.1:{grpc}"),
         *("--debug-log", "traces", "--debug-log", "metrics", "--debug-log-verbosity", "detailed"),
     ]
-    with output.open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+    with (
+        output.open("w") as log,
+        subprocess.Popen(
+            command, stdout=log, stderr=log, env=environment(LD_LIBRARY_PATH=str(libraries))
+        ) as process,
+    ):
         try:
             wait_until(lambda: process.poll() is not None or is_listening(http), every_s=0.02)
             assert process.poll() is None, output.read_text()
