@@ -224,9 +224,7 @@ func (s *session) send(message any) { _ = s.host.Send(message) }
 
 // spawn starts a goroutine that close waits for.
 func (s *session) spawn(code func()) {
-	s.goroutines.Go(func() {
-		code()
-	})
+	s.goroutines.Go(code)
 }
 
 func (s *session) close(drain string) error {
