@@ -400,7 +400,7 @@ _SDKS = (
         "make test-java-slow",
         f"java tests/bench/java_checks.py bench/engines {_HOSTED}",
         f"{_MAVEN} docs/languages/java.md",
-        f"{_JAVA} micromamba build/jdk-*",
+        _JAVA,
     ),
     Stage(
         "java-spring",

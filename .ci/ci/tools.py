@@ -61,7 +61,7 @@ def find_versions(stage: Stage) -> list[str]:
 
 def is_folder(tool: str) -> bool:
     """Return whether a stage's tool is a folder into which it installs packages."""
-    return tool.startswith((".venv", "build/"))
+    return tool.startswith(".venv")
 
 
 def _ask(name: str) -> str:
