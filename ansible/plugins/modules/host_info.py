@@ -13,6 +13,7 @@ from ansible.module_utils.basic import AnsibleModule
 
 from ..module_utils.files import read_text
 from ..module_utils.installed import harmful_change, has_data
+from ..module_utils.interpreter import check_python
 from ..module_utils.releases import current_release, installed_releases
 from ..module_utils.service import CONFIG, TLS_DIR, UNIT, is_running
 
@@ -43,7 +44,7 @@ EXAMPLES = """
     data_dir: /var/lib/fusee/data
     user: fusee
     is_server: false
-    python: python3
+    python: python3.15
     packages: [openssl]
     me: "{{ fusee_me }}"
     members: "{{ fusee_members }}"
@@ -97,19 +98,6 @@ def missing_packages(module: AnsibleModule) -> list[str]:
     return [name for name in wanted if f"{name} installed" not in listing[1].splitlines()]
 
 
-def check_python(module: AnsibleModule, *, may_be_missing: bool) -> None:
-    """Fail unless the application's interpreter is recent enough."""
-    python = module.params["python"]
-    if may_be_missing and not shutil.which(python):
-        return
-    test = [python, "-c", "import sys; sys.exit(sys.version_info < (3, 11))"]
-    if not shutil.which(python) or module.run_command(test)[0]:
-        module.fail_json(
-            msg=f"{python} is missing or older than 3.11. Install a newer Python and name it in"
-            " fusee_python."
-        )
-
-
 def main() -> None:
     """Run the module."""
     module = AnsibleModule(
@@ -137,7 +125,10 @@ def main() -> None:
     if harm:
         module.fail_json(msg=harm)
     missing = missing_packages(module)
-    check_python(module, may_be_missing=bool(missing))
+    # A host with a release needs no new Python to restart it, and a missing package may bring one.
+    # In both cases the module `release` checks the interpreter before it builds.
+    if not current_release(root) and not any("python" in name for name in missing):
+        check_python(module)
     for port in [0] if current_release(root) else ports:
         check_port(module, me["address"], port)
     module.exit_json(

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..module_utils.interpreter import check_python
 from ..module_utils.releases import COMPLETE, current_release, installed_releases
 
 DOCUMENTATION = """
@@ -35,7 +36,7 @@ EXAMPLES = """
     root: /opt/fusee
     installed: []
     wheel_dir: wheels
-    python: python3
+    python: python3.15
     keep: 3
 """
 
@@ -81,6 +82,7 @@ def main() -> None:
         }
     )
     root, release = Path(module.params["root"]), module.params["release"]
+    check_python(module)
     os.umask(0o022)
     with tempfile.TemporaryDirectory() as scratch:
         build(module, root / "releases" / release, Path(scratch))

@@ -6,8 +6,8 @@ fusee_requirements_file: ""
 fusee_pip_arguments: []
 fusee_release: ""
 fusee_releases_kept: 3
-fusee_python: python3
-fusee_packages: [python3-venv, openssl]
+fusee_python: python3.15
+fusee_packages: [openssl]
 
 fusee_workers: 0
 fusee_workflows: shop.workflows:WORKFLOWS

@@ -42,14 +42,14 @@ argument_specs:
         type: int
         default: 3
       fusee_python:
-        description: The interpreter of the application, 3.11 or later.
+        description: The interpreter of the application, which must be Python 3.15.
         type: str
-        default: python3
+        default: python3.15
       fusee_packages:
         description: Debian packages to install. Add git for git requirements.
         type: list
         elements: str
-        default: [python3-venv, openssl]
+        default: [openssl]
       fusee_workers:
         description: With 1 to 64, each host runs a server and this many workers, instead of an application that embeds a replica.
         type: int

@@ -9,7 +9,7 @@ fusee_step_worker_drain_s: 30
 fusee_step_worker_wheel_dir: "{{ fusee_wheel_dir | default(inventory_dir ~ '/wheels') }}"
 fusee_step_worker_requirements: "{{ fusee_requirements | default([]) }}"
 fusee_step_worker_pip_arguments: "{{ fusee_pip_arguments | default([]) }}"
-fusee_step_worker_python: python3
+fusee_step_worker_python: python3.15
 fusee_step_worker_environment: {}
 fusee_step_worker_unit_options: {}
 fusee_step_worker_user: fusee-work

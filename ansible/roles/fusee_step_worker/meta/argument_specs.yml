@@ -54,9 +54,9 @@ argument_specs:
         type: list
         elements: str
       fusee_step_worker_python:
-        description: The interpreter of the environment.
+        description: The interpreter of the environment, which must be Python 3.15.
         type: str
-        default: python3
+        default: python3.15
       fusee_step_worker_environment:
         description: Environment variables of the service.
         type: dict

@@ -1,20 +1,4 @@
 ---
-- name: Look for the system packages
-  ansible.builtin.command:
-    argv: [dpkg-query, --show, "--showformat=${db:Status-Status}", python3-venv]
-  changed_when: false
-  failed_when: fusee_step_worker_package.stdout is undefined # A missing package is no failure.
-  register: fusee_step_worker_package
-
-- name: Install the system packages
-  ansible.builtin.apt:
-    name: [python3-venv]
-    update_cache: true
-    install_recommends: false
-  when:
-    - not ansible_check_mode
-    - fusee_step_worker_package.stdout != 'installed'
-
 - name: Create the service's user
   ansible.builtin.user:
     name: "{{ fusee_step_worker_user }}"
