@@ -9,12 +9,12 @@ DIRECTORY = (shared.DIRECTORY / "kubernetes").resolve()
 CACHE = DIRECTORY / "cache"
 WHEELS = CACHE / shared.dependencies_dir().name
 BASE_IMAGES = {
-    "python:3.13-slim": ("python3", "python3-pip", "python-is-python3"),
-    "node:22-slim": ("nodejs",),
-    "eclipse-temurin:21-jre": ("openjdk-21-jre-headless",),
+    f"python:{shared.PYTHON}-slim": shared.PYTHON_PACKAGES,
+    "node:26-slim": ("nodejs=26",),
+    "eclipse-temurin:25-jre": ("openjdk=25",),
     "debian:13-slim": (),
 }
-"""The Debian packages of the stand-in for each public image."""
+"""The packages of conda-forge that make Debian the stand-in for each public image."""
 _HOST_PACKAGES = (
     "containerd,runc,containernetworking-plugins,iptables,conntrack,iproute2,mount,procps,"
     "etcd-server,docker-registry,buildah,netavark,catatonit,openssl,curl,python3"
@@ -27,7 +27,7 @@ def fill() -> None:
     """Download what the hosts need."""
     CACHE.mkdir(parents=True, exist_ok=True)
     shared.build_debian(CACHE / "host", "trixie", "essential", _HOST_PACKAGES)
-    shared.download_wheels(WHEELS, "3.13")
+    shared.download_wheels(WHEELS)
     if not (complete := CACHE / "conda/complete").exists():
         print("Downloading Kubernetes and Helm. This happens once.", flush=True)
         create = ("micromamba", "create", "--yes", "--override-channels", "--channel=conda-forge")
@@ -37,7 +37,8 @@ def fill() -> None:
 
 def base_image(name: str) -> str:
     """Build the system that stands in for a public image. Returns its folder in the cache."""
-    folder = name.partition(":")[0]
-    packages = ",".join(("passwd", "netbase", "tzdata", *BASE_IMAGES[name]))
-    shared.build_debian(CACHE / folder, "trixie", "essential", packages)
+    folder = name.replace(":", "-")
+    shared.build_debian(CACHE / folder, "trixie", "essential", "passwd,netbase,tzdata")
+    if packages := BASE_IMAGES[name]:
+        shared.add_conda_packages(CACHE / folder, "opt/runtime", *packages)
     return folder

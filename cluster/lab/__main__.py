@@ -46,6 +46,8 @@ def check_machine() -> None:
     programs = PACKAGES | ({} if cache.IMAGE.exists() else {"mmdebstrap": "mmdebstrap"})
     if missing := {package for program, package in programs.items() if not shutil.which(program)}:
         needs.append(f"more programs: apt install {' '.join(sorted(missing))}")
+    if not (cache.IMAGE / cache.IMAGE_PYTHON).exists() and not shutil.which("micromamba"):
+        needs.append(f"micromamba, to give the hosts Python {cache.PYTHON} from conda-forge")
     if os.geteuid() != 0:
         needs.append("root, for namespaces and loop devices: sudo make demo-ansible")
     if not Path("/dev/loop-control").exists():

@@ -15,11 +15,18 @@ ROOT = Path(__file__).resolve().parents[2]
 DIRECTORY = ROOT / ".fusee-lab"
 LOG = DIRECTORY / "ansible.log"
 IMAGE = DIRECTORY / "bookworm"
-IMAGE_PYTHON = "3.11"
+PYTHON = "3.15"
+PYTHON_PACKAGES = (
+    f"python={PYTHON}",
+    f"python_abi={PYTHON}.*=*_cp{PYTHON.replace('.', '')}",
+    "pip",
+)
+"""The application's Python, with a GIL. It comes from conda-forge, because Debian lacks it."""
+IMAGE_PYTHON = f"opt/python{PYTHON}"
 EXTRAS = ("server", "backup", "web")
 IMAGE_PACKAGES = (
     "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,procps,e2fsprogs,xfsprogs,"
-    "python3,python3-apt,python3-venv,openssl,prometheus"
+    "python3,python3-apt,openssl,prometheus"
 )
 
 
@@ -33,8 +40,8 @@ def _requirements() -> list[str]:
 
 
 def dependencies_dir() -> Path:
-    """Return the directory of the third-party wheels. Its name changes with the requirements."""
-    return DIRECTORY / f"wheels-{zlib.crc32(repr(_requirements()).encode()):08x}"
+    """Return the directory of the third-party wheels. Its name changes with what it needs."""
+    return DIRECTORY / f"wheels-{PYTHON}-{zlib.crc32(repr(_requirements()).encode()):08x}"
 
 
 def build_debian(target: Path, suite: str, variant: str, packages: str) -> None:
@@ -50,8 +57,23 @@ def build_debian(target: Path, suite: str, variant: str, packages: str) -> None:
     partial.rename(target)
 
 
-def download_wheels(target: Path, python: str) -> None:
-    """Download the third-party wheels for a version of Python, unless `target` exists."""
+def add_conda_packages(system: Path, folder: str, *packages: str) -> None:
+    """Install packages of conda-forge into a folder of a Debian system, unless it has that one."""
+    if (target := system / folder).exists():
+        return
+    print(f"Adding {packages[0]} to {system.name}. This happens once.", flush=True)
+    partial = system.with_name("partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    run(
+        *("micromamba", "create", "--yes", "--override-channels", "--channel=conda-forge"),
+        *("--prefix", partial, f"--relocate-prefix=/{folder}", "--always-copy", *packages),
+        timeout_s=3600,
+    )
+    partial.rename(target)
+
+
+def download_wheels(target: Path) -> None:
+    """Download the third-party wheels, unless `target` exists."""
     if target.exists():
         return
     print("Downloading the wheels of the shop's dependencies.", flush=True)
@@ -60,7 +82,7 @@ def download_wheels(target: Path, python: str) -> None:
     platforms = [f"manylinux{tag}_{platform.machine()}" for tag in ("2014", "_2_28", "_2_34")]
     run(
         *(sys.executable, "-m", "pip", "download", "--dest", partial, "--only-binary=:all:"),
-        f"--python-version={python}",
+        f"--python-version={PYTHON}",
         *(f"--platform={name}" for name in platforms),
         *_requirements(),
     )
@@ -70,4 +92,7 @@ def download_wheels(target: Path, python: str) -> None:
 def fill() -> None:
     """Download what is missing."""
     build_debian(IMAGE, "bookworm", "apt", IMAGE_PACKAGES)
-    download_wheels(dependencies_dir(), IMAGE_PYTHON)
+    add_conda_packages(IMAGE, IMAGE_PYTHON, *PYTHON_PACKAGES)
+    if not (link := IMAGE / f"usr/local/bin/python{PYTHON}").is_symlink():
+        link.symlink_to(f"/{IMAGE_PYTHON}/bin/{link.name}")
+    download_wheels(dependencies_dir())

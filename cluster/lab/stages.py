@@ -108,6 +108,7 @@ def bad_input(lab: Lab) -> str:
     twice = {"a": a.address, "b": b.address, "c": b.address}
     play("deploy", addresses=twice, refusal="have the same address")
     play("deploy", fusee_allow_shared_failure_domain=False, refusal="run on one machine")
+    play("deploy", fusee_python="python3", refusal="but python3 is Python 3.11")
     b.run("mkfs.ext4 -q -L photos /dev/data")
     c.run("echo 'data without a signature' > /dev/data")
     checksum = "head --bytes=4M /dev/data | sha256sum"
