@@ -26,9 +26,6 @@ def tree(tmp_path):
     plant(sdk / "test/packed.ts", "node_modules/typescript/", "node_modules/typescript-5/")
     plant(sdk / "test/tracing.test.ts", "/sdk-trace-base", "/sdk-trace")
     plant(sdk / "test/tracing.test.ts", "{ Basic", "{ TracerProvider as Basic")
-    # Even without Fusee, AI SDK 6 cannot give a model a URL, which `structuredClone` refuses.
-    described = 'execute: () => value, toModelOutput: () => ({ type: "text", value: "done" }) }'
-    plant(sdk / "test/ai.test.ts", "execute: () => value }", described)
     for modules in ("node_modules", "tools/runners/node_modules"):
         (sdk / modules).symlink_to(ROOT / "typescript" / modules)
     return tree
