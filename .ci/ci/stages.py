@@ -458,7 +458,7 @@ _PLATFORMS = (
         "make test-core-floors",
         "pyproject.toml .ci/floors fusee/store",
         f"tests {_PAGES} cluster/deploy/prometheus examples",
-        "micromamba .venv-floors .venv-conda-sqlite-*",
+        "cc micromamba .venv-floors .venv-conda-sqlite-*",
     ),
     Stage(
         "agent-floors",
