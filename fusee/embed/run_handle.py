@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, get_args, overload
 
 from fusee.api.requests import (
     EVERY_POSITION,
@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from fusee.sdk.retry import Duration
     from fusee.sdk.streams import StreamSource
 
+R = TypeVar("R")
 T = TypeVar("T")
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
@@ -60,7 +61,7 @@ class SignalDropped:
     """The ID that both signals were sent with."""
 
 
-class Run[R]:
+class Run(Generic[R]):
     """A handle for one run of a workflow. `Engine.start` and `Engine.get` return it.
 
     A handle is cheap and holds no state of the run. Cancelling a call on it never cancels the run.

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 T_co = TypeVar("T_co", covariant=True)
 
 
-class StreamItem(msgspec.Struct, Generic[T_co], frozen=True):  # noqa: UP046 - declares the variance
+class StreamItem(msgspec.Struct, Generic[T_co], frozen=True):
     """One item of a stream."""
 
     value: T_co
@@ -74,7 +74,7 @@ class StreamRestart(msgspec.Struct, frozen=True, omit_defaults=True):
         return item.position == self.position and self.void_after < item.offset < self.offset
 
 
-class StreamReader(Generic[T_co]):  # noqa: UP046 - declares the variance
+class StreamReader(Generic[T_co]):
     """An asynchronous iterator over a stream. `Run.read` returns it.
 
     It holds at most one page of items, and nothing in the engine, so it need not be closed. A wait
@@ -211,7 +211,7 @@ class StreamReader(Generic[T_co]):  # noqa: UP046 - declares the variance
         return cast("T_co", StreamItem(value, offset, position or None, attempt, entry.ordinal))
 
 
-class SyncStreamReader(Generic[T_co]):  # noqa: UP046 - declares the variance
+class SyncStreamReader(Generic[T_co]):
     """The blocking form of `StreamReader`: `for item in run.read(tokens)`."""
 
     __slots__ = ("_bridge", "_reader")

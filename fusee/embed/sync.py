@@ -6,7 +6,7 @@ until that returns.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
@@ -258,7 +258,7 @@ class SyncEngine:
             raise
 
 
-class SyncRun[R]:
+class SyncRun(Generic[R]):
     """The blocking form of `Run`, with the same attributes and methods."""
 
     __slots__ = ("_bridge", "_run", "id", "input_differs", "ordinal", "started_by_me")
@@ -510,7 +510,7 @@ class SyncRun[R]:
         return self._bridge.call(lambda: self._run.journal(full_inputs=full_inputs))
 
 
-class SyncUpdateHandle[A]:
+class SyncUpdateHandle(Generic[A]):
     """The blocking form of `UpdateHandle`, with the same attribute and method."""
 
     __slots__ = ("_call", "_handle", "id")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from fusee.api.requests import NewestRequest, UpdateResultRequest
 from fusee.base.durations import seconds
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from fusee.engine.runs.update_index import UpdateReply
     from fusee.sdk.messages import Update
     from fusee.sdk.retry import Duration
+
+O = TypeVar("O")  # noqa: E741 - output
 
 
 class UpdatedRun(Protocol):
@@ -34,7 +36,7 @@ class UpdatedRun(Protocol):
         ...
 
 
-class UpdateHandle[O]:
+class UpdateHandle(Generic[O]):
     """A handle for one update of a run. `Run.start_update` and `Run.get_update` return it.
 
     Cancelling a call on it never cancels the update.

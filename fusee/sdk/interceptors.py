@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property, partial
 from traceback import format_tb
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 from fusee.api.run_options import decode_headers, read_only_headers
 from fusee.base.exceptions import link_of
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from fusee.journal.machine import Machine
     from fusee.sdk.current import InterceptedStep
 
+T = TypeVar("T")
 _Method = Literal["start", "run", "step"]
 LOGGER = logger("fusee")
 
@@ -108,7 +109,7 @@ class Interceptor:
         return None
 
 
-class _Block[T]:
+class _Block(Generic[T]):
     """The nested blocks that one method of several interceptors returns, the first outermost."""
 
     def __init__(self, interceptors: Sequence[Interceptor], method: _Method, argument: T) -> None:

@@ -11,11 +11,15 @@ covariant, so that `print(await ctx.wait_for(review))` is accepted.
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any, Protocol, TypeVar, get_args
+from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from fusee.base.names import check_name
 from fusee.record.codec.exact import writes_exactly
 from fusee.record.codec.payload import Codec, codec_for
+
+T = TypeVar("T")
+I = TypeVar("I")  # noqa: E741 - input, as in the documentation
+O = TypeVar("O")  # noqa: E741 - output
 
 T_co = TypeVar("T_co", covariant=True)
 T_contra = TypeVar("T_contra", contravariant=True)
@@ -76,7 +80,7 @@ def type_arguments(message: object, count: int) -> tuple[Any, ...]:
     return tuple(Any if isinstance(a, TypeVar) else a for a in found) or (Any,) * count
 
 
-class Signal[T]:
+class Signal(Generic[T]):
     """The name and the value type of a signal, which is a durable message to a run.
 
     Define it at module level, as in `review = fusee.Signal[bool]("review")`. Send it with
@@ -111,7 +115,7 @@ class Signal[T]:
         return f"Signal({self.name!r})"
 
 
-class Query[I, O]:
+class Query(Generic[I, O]):
     """The name and the types of a query, which reads a run's state without changing it.
 
     Define it at module level, as in `cart = fusee.Query[None, Cart]("cart")`. The type arguments
@@ -145,7 +149,7 @@ class Query[I, O]:
         return f"Query({self.name!r})"
 
 
-class Update[I, O]:
+class Update(Generic[I, O]):
     """The name and the types of an update, which changes a run's state and returns a result.
 
     Define it at module level, as in `add_item = fusee.Update[Item, int]("addItem")`. The type

@@ -12,7 +12,7 @@ import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
-from typing import Any, TypeGuard, TypeVar, cast, get_args, overload
+from typing import Any, Generic, TypeGuard, TypeVar, cast, get_args, overload
 
 import msgspec
 
@@ -35,6 +35,8 @@ from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
+Input = TypeVar("Input")
+Result = TypeVar("Result")
 
 LOGGER = logger("fusee")
 _DECLARATION = "__fusee_step__"
@@ -246,7 +248,7 @@ def step[F: Callable[..., Any]](
     return decorate if fn is None else decorate(fn)
 
 
-class remote_step[Input, Result]:  # noqa: N801 - it is used like `step`
+class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step`
     """A step whose code is elsewhere, as in `remote_step[Invoice, str]("render", pool="node")`.
 
     The type arguments are those of its one input and of its result. Call it like any step, with

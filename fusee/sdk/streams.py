@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from fusee.base.errors import FuseeError
 from fusee.base.format_levels import call_at_level, with_exact_payloads
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.current import FullBuffer
 
+T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 
@@ -33,7 +34,7 @@ class StreamSource(Protocol[T_co]):
         ...
 
 
-class Stream[T]:
+class Stream(Generic[T]):
     """The name and the value type of a stream, which carries items from a run to its readers.
 
     Define it at module level, as in `tokens = fusee.Stream[str]("tokens")`. Steps and workflow code

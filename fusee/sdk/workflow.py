@@ -45,7 +45,7 @@ for half a minute, and a retry with a forgotten ID would start a second run (ID-
 WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 
 
-class Workflow(Generic[P, R_co]):  # noqa: UP046 - declares the variance
+class Workflow(Generic[P, R_co]):
     """A workflow definition, made by `@workflow`. Pass it to `Engine.open` and to `start`."""
 
     _is_fusee_workflow = True  # For the modules that this one imports, instead of `isinstance`.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 import msgspec
 
@@ -39,7 +39,7 @@ _IN_CHECK = "the check of a completion's value"
 
 
 @dataclass(frozen=True, repr=False)
-class Completion[T]:
+class Completion(Generic[T]):
     """What the start function of `ctx.await_completion` receives, and passes on.
 
     Whoever has the token can complete the operation, so treat it like a password.
@@ -57,7 +57,7 @@ class Completion[T]:
         return "Completion(...)"  # The token must not reach a log.
 
 
-class Answer[T](msgspec.Struct, frozen=True):
+class Answer(msgspec.Struct, Generic[T], frozen=True):
     """What a start function returns to complete its operation at once: `return Answer(value)`.
 
     Attributes:

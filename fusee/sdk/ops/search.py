@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Protocol, TypeVar, cast, get_args
+from typing import Any, Generic, Protocol, TypeVar, cast, get_args
 
 from fusee.base.durations import instant_us
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX
@@ -47,7 +47,7 @@ class SearchChange:
         self.attribute = attribute
 
 
-class SearchKey[T: (str, list[str], int, float, bool, datetime)]:
+class SearchKey(Generic[T]):
     """The name and the type of a search attribute, for queries such as `Total > 100`.
 
     Define it at module level, as in `total = fusee.SearchKey[int]("Total")`. The type is `str`,

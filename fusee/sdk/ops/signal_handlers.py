@@ -10,7 +10,7 @@ from __future__ import annotations
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import DecodeError
@@ -42,10 +42,11 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Signal
 
+T = TypeVar("T")
 R = TypeVar("R")
 
 
-class SignalDecorator[T]:
+class SignalDecorator(Generic[T]):
     """The decorator that `ctx.on_signal` returns."""
 
     def __init__(self, handlers: SignalHandlers, signal: Signal[Any]) -> None:

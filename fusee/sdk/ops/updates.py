@@ -11,7 +11,7 @@ import inspect
 import weakref
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
@@ -42,11 +42,14 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Update
 
+I = TypeVar("I")  # noqa: E741 - input, as in the documentation
+O = TypeVar("O")  # noqa: E741 - output
+R = TypeVar("R")
 
 _IN_VALIDATOR = "the validator of an update: a validator reads, it changes nothing"
 
 
-class UpdateHandler[I, R]:
+class UpdateHandler(Generic[I, R]):
     """A registered handler of an update, as `@ctx.on_update(...)` returns it.
 
     Calling it calls the decorated function directly, without the validator.
@@ -92,7 +95,7 @@ class UpdateHandler[I, R]:
         return check
 
 
-class UpdateDecorator[I, O]:
+class UpdateDecorator(Generic[I, O]):
     """The decorator that `ctx.on_update` returns."""
 
     def __init__(self, updates: Updates, update: Update[Any, Any]) -> None:
