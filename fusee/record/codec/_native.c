@@ -8,7 +8,8 @@
  * returns a new reference, or nullptr if the value is not simple. Then an exception may be set, so
  * its caller only frees what it holds.
  */
-#define Py_LIMITED_API 0x030F0000
+/* Later versions of the limited API call a function for each reference count and type. */
+#define Py_LIMITED_API 0x030B0000
 #include <Python.h>
 #include <math.h>
 #include <string.h>
@@ -401,14 +402,12 @@ static int initialize(PyObject *module) {
     return PyModule_AddIntMacro(module, NODES_VERSION);
 }
 
-PyABIInfo_VAR(abi);
-
-static PySlot slots[] = {
-    PySlot_STATIC_DATA(Py_mod_abi, &abi),
-    PySlot_STATIC_DATA(Py_mod_name, "fusee.record.codec._native"),
-    PySlot_STATIC_DATA(Py_mod_methods, methods),
-    PySlot_FUNC(Py_mod_exec, initialize),
-    PySlot_END,
+static PyModuleDef definition = {
+    PyModuleDef_HEAD_INIT, .m_name = "fusee.record.codec._native", .m_size = -1, .m_methods = methods,
 };
 
-PyMODEXPORT_FUNC PyModExport__native() { return slots; }
+PyMODINIT_FUNC PyInit__native() {
+    PyObject *module = PyModule_Create(&definition);
+    if (module && initialize(module)) Py_CLEAR(module);
+    return module;
+}
