@@ -37,6 +37,7 @@ EXCLUSIONS = {
                 "`frameworks.SUPPORTED`, which it compares with the release's pyproject.toml": [
                     "test_each_extra_installs_the_supported_versions[langgraph]",
                     "test_the_tested_version_is_the_one_that_the_tests_install[langgraph]",
+                    "test_the_tested_version_is_the_one_that_the_tests_install[pydantic-ai]",
                 ],
             }.items()
             for test in tests
