@@ -38,7 +38,7 @@ fusee_keys_dir: /etc/fusee/payload-keys
 fusee_key_file: "{{ fusee_keys_dir }}/{{ (fusee_encryption_keys | map('trim') | join(' ') | hash('sha256'))[:16] }}.keys"
 # The contents of Fusee's extras. Naming an extra could make pip look for Fusee in an index.
 fusee_backup_requirements: ["obstore>=0.12.1,<0.13"]
-fusee_web_requirements: ["starlette>=1.0", "jinja2>=3.1.6", "uvicorn>=0.35", "httptools>=0.6.4"]
+fusee_web_requirements: ["starlette>=1.0", "jinja2>=3.1.6", "uvicorn>=0.36", "httptools>=0.9"]
 fusee_serves_web: >-
   {{ [fusee_environment.FUSEE_API | default(fusee_config.api) | default(false),
       fusee_environment.FUSEE_UI | default(fusee_config.ui) | default(false)]
