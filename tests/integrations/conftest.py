@@ -3,7 +3,7 @@
 import asyncio
 import os
 import tempfile
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -44,3 +44,27 @@ def app(request, url):
     with closing(open_app(request.param, url)) as opened:
         opened.create_tables()
         yield opened
+
+
+@pytest.fixture(scope="session", autouse=True)
+def pg8000_closes_its_buffer():
+    """pg8000 leaves a broken connection's buffer open, and its finalizer warns in a later test."""
+    if not HAS_POSTGRESQL:
+        yield
+        return
+    from pg8000.core import CoreConnection
+
+    close = CoreConnection.close
+
+    def close_with_buffer(connection):
+        buffer = connection._sock
+        try:
+            close(connection)
+        finally:
+            if buffer is not None:
+                with suppress(OSError):
+                    buffer.close()
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(CoreConnection, "close", close_with_buffer)
+        yield
