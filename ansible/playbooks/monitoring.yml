@@ -23,7 +23,7 @@
         name: fusee.cluster.fusee_monitoring
       vars:
         fusee_monitoring_cluster: "{{ replica_vars.fusee_cluster_name }}"
-        fusee_monitoring_targets: "{{ fusee_members | map(attribute='health') | list }}"
+        fusee_monitoring_targets: "{{ ansible_facts.fusee_members | map(attribute='health') | list }}"
         fusee_monitoring_worker_targets: >-
-          {{ fusee_members | fusee.cluster.worker_addresses(
+          {{ ansible_facts.fusee_members | fusee.cluster.worker_addresses(
              replica_vars.fusee_worker_health_port | default(7010), workers_per_host) }}

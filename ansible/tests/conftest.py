@@ -30,6 +30,7 @@ def pytest_configure(config):
         ANSIBLE_HOME=str(home),
         ANSIBLE_COLLECTIONS_PATH=str(home / "collections"),
         ANSIBLE_CONFIG=str(SOURCE / "inventories/example/ansible.cfg"),
+        ANSIBLE_INJECT_FACT_VARS="false",  # This is to become Ansible's default.
         ANSIBLE_NOCOLOR="true",
         PATH=f"{BIN}{os.pathsep}{os.environ['PATH']}",
     )

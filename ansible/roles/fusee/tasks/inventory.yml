@@ -6,6 +6,11 @@
     health_port: "{{ fusee_health_port }}"
     whole_group: "{{ fusee_whole_group | default(true) }}"
 
+- name: Make variables of the facts about the members
+  ansible.builtin.set_fact:
+    fusee_members: "{{ ansible_facts.fusee_members }}"
+    fusee_me: "{{ ansible_facts.fusee_me }}"
+
 - name: Refuse a number of workers that is not valid
   ansible.builtin.fail:
     msg: fusee_workers must be a number from 0 to 64. With 0, the application embeds its replica.
