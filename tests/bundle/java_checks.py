@@ -61,11 +61,12 @@ def project(tmp_path):
     return project
 
 
-def pom_with(artifact, details=""):
-    """Return the POM of the quickstart with another dependency in place of the bundle."""
+def pom_with(artifact=None, details=""):
+    """Return the POM of the quickstart with another dependency, or none, in place of the bundle."""
     names = f"<groupId>{NAMES.maven}</groupId><artifactId>{artifact}</artifactId>"
     dependency = f"<dependency>{names}<version>{__version__}</version>{details}</dependency>"
-    return f"{POM.rpartition('<dependency>')[0]}{dependency}{POM.rpartition('</dependency>')[2]}"
+    before, after = POM.rpartition("<dependency>")[0], POM.rpartition("</dependency>")[2]
+    return f"{before}{dependency if artifact else ''}{after}"
 
 
 def run_quickstart(project, code=0):
@@ -82,7 +83,7 @@ def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project):
 
 
 def test_a_program_without_the_jar_of_the_bundle_asks_for_it(project):
-    project.write("pom.xml", pom_with(SDK))
+    project.write("pom.xml", pom_with())
 
     assert BUNDLES in run_quickstart(project, code=1)
 
