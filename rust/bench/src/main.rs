@@ -78,7 +78,7 @@ async fn run_orders(client: Client, id: String, size: (u32, u32)) -> trial::Resu
 }
 
 async fn start_waiting_runs(client: Client, total: u32) -> trial::Result<()> {
-    while let Ok(number) = STARTED.fetch_update(Relaxed, Relaxed, |n| (n < total).then_some(n + 1)) {
+    while let Ok(number) = STARTED.try_update(Relaxed, Relaxed, |n| (n < total).then_some(n + 1)) {
         client.start(WAITS, &format!("waits-{number}"), &()).await?;
     }
     Ok(())
