@@ -30,6 +30,7 @@ from fusee.cli.supervisor import (
     end_with_supervisor,
     exit_after_s,
     send_signs_of_life,
+    take_socket,
     wait_for_supervisor,
 )
 from fusee.embed.arguments import cluster_of, is_server_url
@@ -102,7 +103,7 @@ def run(
         ctx.exit(run_workers(loaded, arguments, workers, worker_health))
     if supervisor_fd is not None:
         end_with_supervisor()
-        os.set_inheritable(supervisor_fd, False)
+        supervisor_fd = take_socket(supervisor_fd)
     workflows, loaded_interceptors = load_workflows(target), load_interceptors(interceptors)
     relayed = Relays(relays, no_relay)
     if supervisor_fd is None:

@@ -74,6 +74,14 @@ def end_with_supervisor() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
+def take_socket(fd: int) -> int:
+    """In a worker, move the socket to a descriptor that no child inherits, and return that."""
+    moved = os.dup(fd)
+    with open(os.devnull, "rb") as nothing:
+        os.dup2(nothing.fileno(), fd, inheritable=fd == 0)
+    return moved
+
+
 def wait_for_supervisor(fd: int) -> bool:
     """In a worker, report that the application is loaded. Return whether to connect now."""
     try:
@@ -215,12 +223,12 @@ class Supervisor:
         ours, theirs = socket.socketpair()
         with theirs:
             try:
+                # With `pass_fds`, uvloop would call `setuid`, which a hardened service forbids.
                 process = await asyncio.create_subprocess_exec(
                     *self._command,
-                    f"{FD_OPTION}={theirs.fileno()}",
+                    f"{FD_OPTION}=0",
                     env=self._environments[number - 1],
-                    stdin=asyncio.subprocess.DEVNULL,
-                    pass_fds=(theirs.fileno(),),
+                    stdin=theirs.fileno(),
                 )
             except BaseException:
                 ours.close()

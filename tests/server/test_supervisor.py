@@ -6,6 +6,7 @@ import json
 import os
 import re
 import signal
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -18,6 +19,7 @@ from fusee.cli.main import cli
 from fusee.cli.supervisor import restart_delay_s
 from fusee.io.net.dev_certificates import Authority
 from tests.admin.scrapes import Scrape
+from tests.real.capabilities import needs
 from tests.server.supervised import (
     APP,
     balanced,
@@ -29,7 +31,7 @@ from tests.server.supervised import (
     supervised,
 )
 from tests.server.supervised_app import job
-from tests.support.children import run
+from tests.support.children import ROOT, command, environment, run
 from tests.support.waiting import wait_until
 
 
@@ -64,6 +66,27 @@ def test_bad_options_are_refused_before_anything_starts(tmp_path, options, varia
 
     assert (done.exit_code, text in done.output) == (2, True), done.output
     assert not (tmp_path / "data").exists()
+
+
+@pytest.mark.real
+@needs("strace")
+def test_a_worker_starts_where_setuid_is_forbidden(tmp_path):
+    forbid = "strace -f -qq -o /dev/null -e trace=setuid -e inject=setuid:error=EPERM"
+    variables = environment(FUSEE_DIR=str(tmp_path / "data"), BROKEN_IF_EXISTS=str(tmp_path))
+    program = [*forbid.split(), *command("fusee.cli", "run", APP, "--workers=1")]
+
+    done = subprocess.run(program, env=variables, cwd=ROOT, capture_output=True, check=False)
+
+    assert b"RuntimeError: this release" in done.stderr, "only a worker imports the application"
+
+
+@pytest.mark.real
+@needs("linux")
+def test_the_programs_that_a_worker_starts_cannot_read_its_supervisors_requests(tmp_path):
+    with supervised(tmp_path / "data", 1):
+        (address,) = balanced(tmp_path / "data", 1).values()
+
+        assert os.readlink(f"/proc/{pid_of(address)}/fd/0") == os.devnull
 
 
 @pytest.mark.real
