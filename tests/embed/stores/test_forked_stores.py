@@ -23,6 +23,8 @@ async def reopen():
 async def main():
     async with Engine.open(sys.argv[1], workflows=[count_up]) as engine:
         await engine.run(count_up, "first", 3)
+        # If the store's thread is inside SQLite at the fork, a mutex stays locked in the child.
+        await engine.count()
         if os.fork() == 0:
             sys.stdin.readline()
             if len(sys.argv) > 2:
