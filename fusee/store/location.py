@@ -296,6 +296,7 @@ class MemoryLocation:
         """Return the connection."""
         if self._connection is None:
             self._connection = _connect(self.name)
+            fork_guard.register(self._connection, None)
         return self._connection
 
     def peek(self) -> Iterator[sqlite3.Connection]:

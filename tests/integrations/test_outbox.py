@@ -558,8 +558,6 @@ def test_a_forked_process_writes_rows_of_its_own_and_cannot_use_its_parents_rela
         db = Database(sql)
         with fusee.Engine.open(":memory:", workflows=[]) as engine:
             relay = db.relay(engine)
-            # If the store's thread is inside SQLite at the fork, a mutex stays locked in the child.
-            engine.sync.count()
             if child := os.fork():
                 os.waitpid(child, 0)
             with sql.begin() as connection:

@@ -306,8 +306,6 @@ def test_a_second_ctrl_c_cuts_the_drain_short(tmp_path: Path) -> None:
 def test_a_forked_child_is_refused_and_its_exit_leaves_the_engine_alone(tmp_path: Path) -> None:
     text = """
 with engine:
-    # If the store's thread is inside SQLite at the fork, a mutex stays locked in the child.
-    engine.sync.count()
     if os.fork() == 0:
         try:
             engine.sync.count()
