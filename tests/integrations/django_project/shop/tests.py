@@ -1,9 +1,11 @@
 """One program, which must see the same in the simulator and on a real engine."""
 
 import asyncio
+import re
 from unittest.mock import patch
 
 from asgiref.sync import async_to_sync, sync_to_async
+from django.db import connection
 from django.test import AsyncClient, Client, TestCase, TransactionTestCase
 
 from fusee import Engine
@@ -70,6 +72,10 @@ class OnARealEngine(TransactionTestCase):
         assert async_to_sync(main)() == EXPECTED
 
     def test_a_relay_that_runs(self):
+        if connection.vendor == "sqlite":  # In memory, the relay's threads would fail by chance.
+            with connection.cursor() as cursor:
+                (_, _, file), *_ = cursor.execute("PRAGMA database_list").fetchall()
+            assert re.search(r"/test(_[12])?\.sqlite3$", file), file
         engine = self.enterContext(Engine.open(":memory:", workflows=WORKFLOWS))
         relay = self.enterContext(db.relay(engine))
 
