@@ -43,7 +43,7 @@ class Contender:
 
 
 RESTATE_PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
-_PSYCOPG = "psycopg[binary]==3.3.9"
+_PSYCOPG = "psycopg[binary]==3.3.11"
 
 
 def _as_installed(name: str) -> str:
@@ -59,7 +59,7 @@ def _sdk(name: str, *pins: str) -> Component:
     return Component(name, "PyPI", (*pins, _as_installed("pydantic")))
 
 
-DBOS_SDK = _sdk("dbos-sdk", "dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG)
+DBOS_SDK = _sdk("dbos-sdk", "dbos==3.9.0", "sqlalchemy==2.1.11", _PSYCOPG)
 DBOS_AGENTS_SDK = Component(
     "dbos-agents-sdk",
     "PyPI",
@@ -67,13 +67,13 @@ DBOS_AGENTS_SDK = Component(
         *DBOS_SDK.pins,
         "dbos-openai-agents==0.3.0",
         "openai-agents==0.30.0",
-        "pydantic-ai-slim==2.84.0",
+        "pydantic-ai-slim==2.85.0",
     ),
 )
 """DBOS with the agent frameworks, at the versions of the group `agents` in pyproject.toml."""
 LANGGRAPH_SDK = _sdk(
     "langgraph-sdk",
-    "langgraph==1.3.6",
+    "langgraph==1.3.7",
     "langgraph-checkpoint-sqlite==3.2.0",
     "langgraph-checkpoint-postgres==3.3.1",
     _PSYCOPG,
@@ -81,22 +81,23 @@ LANGGRAPH_SDK = _sdk(
 )
 """LangGraph with its checkpointers. It has Fusee's dependencies too, so that all use one Python."""
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
-RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
-TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
+RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.5.5", "hypercorn==0.18.0")
+TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.39.0")
 CELERY_SDK = _sdk(
     "celery-sdk", "celery[redis]==5.7.0", "kombu==5.7.0", "redis==8.2.1", "hiredis==3.5.0"
 )
 DBOS_NODE_SDK = Component("dbos-node-sdk", "npm", ("@dbos-inc/dbos-sdk@5.3.0",))
-RESTATE_NODE_SDK = Component("restate-node-sdk", "npm", ("@restatedev/restate-sdk@1.17.2",))
+RESTATE_NODE_SDK = Component("restate-node-sdk", "npm", ("@restatedev/restate-sdk@1.18.4",))
 POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
 REDIS = Component("redis", "conda-forge", ("redis-server=8.8.0",))
 TEMPORAL = Component("temporal", "conda-forge", ("temporalio-cli=1.7.0",))
 # Restate's platform packages hold only the programs. Its wrapper packages add install telemetry.
+# The control tool only lists the logs, so its version may be older than that of the server.
 RESTATE = Component(
     "restate",
     "npm",
     (
-        f"@restatedev/restate-server-{RESTATE_PLATFORM}@1.7.12",
+        f"@restatedev/restate-server-{RESTATE_PLATFORM}@1.8.1",
         f"@restatedev/restatectl-{RESTATE_PLATFORM}@1.7.12",
     ),
 )
