@@ -6,8 +6,10 @@ import importlib
 import os
 import subprocess
 import sys
+import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, closing
+from functools import lru_cache
 from pathlib import Path
 
 from bench.engines.servers import HOST, ServerError, Servers, run_tool
@@ -16,10 +18,28 @@ from cluster.local.ports import free_ports
 
 REDIS_SETTINGS = {"bind": HOST, "appendonly": "yes", "appendfsync": "always", "save": ""}
 WORKER_OPTIONS = ("--without-gossip", "--without-mingle", "--without-heartbeat")
+FIRST_TASK_S = 1.0
 
 app = importlib.import_module("celery").Celery("bench")  # Only its own environment has Celery.
 app.conf.update(task_acks_late=True, task_ignore_result=True, broker_pool_limit=PRODUCERS)
-celery_task = app.task(task, name="task")
+
+
+@lru_cache
+def _delay_first_task() -> None:
+    """Keep this process busy once, so that the next tasks go to the other processes.
+
+    The warm-up lasts until every process has run a task, so no measured task is delayed. Without
+    the delay, a prefork worker may give all the short tasks to the same few children.
+    """
+    time.sleep(FIRST_TASK_S)
+
+
+def _task(number: int, sent_ns: int) -> None:
+    _delay_first_task()
+    task(number, sent_ns)
+
+
+celery_task = app.task(_task, name="task")
 
 
 def start(servers: Servers, name: str, *command: object) -> None:
