@@ -256,6 +256,7 @@ def advice_table(rows: Sequence[Row]) -> str:
     cells = [
         [title, *(gain(f"advice_{change}_{load}") for load in loads)]
         for change, title in changes.items()
+        if any(name.startswith(f"advice_{change}_") for name in found)
     ]
     return markdown(["gain with", *loads.values()], cells)
 

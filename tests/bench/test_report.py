@@ -137,6 +137,7 @@ def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
 
     assert "| the order as a dict | not measured | 1.50 ms (30.0) | not measured |" in page
     assert "| fewer collections | not measured | 1.07 |" in page
+    assert "| an optimized Python |" not in page
     assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in page
     assert "first new commit | 41 ms |" in page
     assert "| reopen | - (the measurement failed) |" in page
