@@ -19,9 +19,8 @@ from tests.support.release import (
     PREVIOUS_RELEASE,
     RELEASES,
     SERVER_RELEASE,
-    release_environment,
+    old_python_environment,
     releases_since,
-    unpack_release,
 )
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -103,7 +102,7 @@ class Deployment(OrderGroup):
 
 @pytest.fixture
 def old(tmp_path_factory, commit):
-    return release_environment(unpack_release(tmp_path_factory.mktemp("release"), commit))
+    return old_python_environment(tmp_path_factory.mktemp("release"), commit)
 
 
 @pytest.fixture
