@@ -224,6 +224,26 @@ class FormatLevel(IntEnum):
     """An abandoned child begins a new count of depth, and a long default ID is shortened."""
     LARGE_FILES_LINK = 8
     """The message of `PayloadTooLarge`, which code may pass to a step, links to a recipe."""
+    WAIVED_DIAGNOSTICS = 9
+    """A run records the diagnostics past which an operator has let it go on."""
+    CHECKED_CODE = 9
+    """A run is held if its code reads the clock, draws a random value or has an effect."""
+    REPLAYED_INPUTS = 9
+    """A run is held if an input differs at each replay, or if a deploy has changed its paging."""
+    UNBEGUN_CANCELLATIONS = 9
+    """A run that is cancelled before it has begun ends without running code."""
+    RESTARTED_CHILDREN = 9
+    """A child starts again if its ID last belonged to an earlier run of its parent."""
+    UNAWAITED_CHILDREN = 9
+    """A run is held if it returns while a child runs that it has neither awaited nor released."""
+    REMEMBERED_STARTS = 9
+    """The row of a deleted ID has what is needed to refuse a repeated start."""
+    LEFTOVER_TASKS = 9
+    """A workflow that returns cancels the tasks that only wait, and runs their cleanup."""
+    VALUE_LAYOUTS = 9
+    """A stored value keeps its meaning when an enum's members or positional fields move."""
+    NEWER_VALUES = 9
+    """Payloads may have frozen dicts, sentinels and the extra items of a `TypedDict`."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
