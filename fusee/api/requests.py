@@ -357,6 +357,9 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     """An attempt may have been made long ago, so a debounced start is searched in earlier runs.
     Both fields need format level 6 (K-4)."""
     is_external: bool = False
+    is_reuse_given: bool = False
+    """Without it, "allow_failed_only" stands for no `reuse` (ID-3). The default has no value of its
+    own, because an earlier release could not read that. Such a release ignores this field."""
 
     traits = Traits(
         changes=True,
