@@ -23,7 +23,9 @@ from sim.scenarios import ScenarioFailed
 from sim.workloads.stream_writers import STEP_PLAN, STREAMS
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Callable, Coroutine
+
+POLL_S, POLLS_MAX = 0.0005, 20_000
 
 
 class _ScriptedSeed(streams.Seed):
@@ -99,6 +101,14 @@ class StreamHarness:
     async def sleep(self, time_s: float) -> None:
         """Wait in virtual time."""
         await self.world.sleep(time_s)
+
+    async def until(self, holds: Callable[[], bool], otherwise: str) -> None:
+        """Wait until a condition holds, polling faster than a disk can flush."""
+        for _ in range(POLLS_MAX):
+            if holds():
+                return
+            await self.sleep(POLL_S)
+        raise ScenarioFailed(otherwise)
 
     async def restart(self) -> None:
         """Crash the process, and wait for the next one."""

@@ -114,6 +114,27 @@ async def test_the_next_owner_fails_a_step_that_passes_the_bound(tmp_path):
         await until(lambda: held.cancelled == ["never"])
 
 
+@with_manual_time
+async def test_an_owner_that_loses_the_items_of_a_straggler_does_not_keep_its_outcome(tmp_path):
+    held = Held()
+
+    async def step(name: str) -> int:
+        await held(name)
+        await out.write("last")
+        return 7
+
+    async with moved(tmp_path, one_step(step), lambda: held.calls, closes=False) as it:
+        run, pipe = it.new.runtime.core.table.remembered(LONG), it.site.pipe(it.new)
+        pipe.to_server.hold()
+        held.give("slow")
+        await until(lambda: not run.in_flight)
+
+        pipe.cut()
+
+        assert await with_time(it.run.result()) == 7
+        assert (await entries(it.run), held.calls) == (["last"], ["slow"])
+
+
 @pytest.mark.parametrize("has_written", [False, True])
 @with_manual_time
 async def test_a_step_whose_items_miss_the_server_runs_again(tmp_path, has_written):

@@ -322,7 +322,9 @@ def _accept_items(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
             return
     except REFUSALS as error:
         failure = call_at_level(task.started.format_level, encode_failure, error)
-        _finish_straggler(core, task, StepOutcome(outcome.step, True, failure))
+        _finish_straggler(
+            core, task, StepOutcome(outcome.step, True, failure, writer=outcome.writer)
+        )
     core.steps.cancel(task)
 
 
@@ -370,6 +372,11 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
         # This engine's own attempt waits at the gate, and only unloading the code withdraws it.
         reload(core, run)
     core.disarm_timer(run, position)
+    if outcome.writer:
+        # Its items may be uncommitted, so it must not outlive this session (SW-4). The straggler
+        # then sends both again.
+        run.interrupted = run.interrupted or set()
+        run.interrupted.add((position, outcome.step.attempt))
     result = _result_of(core, outcome)
     if isinstance(result, AttemptFailed):
         schedule_retry(core, run, result)
