@@ -19,9 +19,9 @@ SET_UP = {
     "fusee.embed.arguments": "resolve_config _checked_cluster",
     "fusee.embed.engine": (
         "open __aenter__ _open backend_opener frontend health _health_monitor _serve_health"
-        " _check_workflows"
     ),
     "fusee.embed.switches": "_read with_hang_switch",
+    "fusee.embed.workflow_checks": "check_workflows",
     "fusee.host.session": "__init__ _create_engine _replay _serve _simulate",
     "fusee.host.workflows": "registry_of",
     "fusee.io.encryption.keys": "cipher_of",

@@ -28,8 +28,7 @@ from fusee.base.errors import (
     UnknownWorkflow,
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
-from fusee.base.language import is_host
-from fusee.base.logging import attach, detach, logger
+from fusee.base.logging import attach, detach
 from fusee.base.names import check_id
 from fusee.client.updates import with_message
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config, with_default_build
@@ -37,6 +36,7 @@ from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge, is_in_use
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import OpenableEngine, SyncEngine
+from fusee.embed.workflow_checks import check_workflows
 from fusee.engine.commands.start import unknown_queue
 from fusee.io.encryption.keys import KeySource
 from fusee.io.host.build_digest import source_build
@@ -67,7 +67,6 @@ from fusee.sdk.workflow import Workflow, Workflows
 if TYPE_CHECKING:
     from fusee.admin.health.asgi import HealthApp
     from fusee.admin.health.server import HealthServer
-    from fusee.base.diagnostics.policy import Policy
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.admin_target import OwnerTarget
     from fusee.runtime.backends.bootstrap import PendingOpen
@@ -398,7 +397,7 @@ class Engine(OpenableEngine):
             self._state.systemd.report_opening()
         try:
             attach(self._state.runtime.diagnostics)
-            self._check_workflows(self._state.runtime.diagnostics.policy)
+            check_workflows(self._registry, self._state.runtime.diagnostics)
             self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
                 frontend = self.frontend
@@ -416,15 +415,6 @@ class Engine(OpenableEngine):
         if self._state.systemd is not None:
             self._state.systemd.report_ready()
         return self
-
-    def _check_workflows(self, policy: Policy) -> None:
-        """Apply the reliable rules of `fusee check`, if the settings ask. Raises `ConfigError`."""
-        is_asked = policy.is_strict or policy.actions  # Otherwise the catalogue need not be loaded.
-        if is_asked and not is_host() and policy.action("unsafe-workflow-code") != "ignore":
-            from fusee.lint.registered import mistakes_text
-
-            if text := mistakes_text(workflow.fn for workflow in self._registry):
-                logger("fusee").diagnose_or_refuse("unsafe-workflow-code", "%s", text)
 
     async def _open(self, runtime: Runtime) -> None:
         if not self._joins_group:

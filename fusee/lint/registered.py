@@ -1,8 +1,8 @@
-"""Check the workflows that an engine opens with. Under `strict`, a finding refuses the opening.
+"""Check the source of the workflows that an engine opens with. A finding holds a workflow's runs.
 
-A false finding would keep a correct program from starting, so this is a part of `fusee check`. It
-has only the rules that need no guess about a type or an intention, and it reads only the functions
-that a workflow calls or registers as its handlers.
+A false finding would stop a correct program, so this is a part of `fusee check`. It has only the
+rules whose mistakes nothing shows while the code runs, and it reads only the functions that a
+workflow calls or registers as its handlers.
 """
 
 from __future__ import annotations
@@ -13,60 +13,70 @@ import sys
 import sysconfig
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from fusee.base.diagnostics import entry
 from fusee.lint.checker import findings_in
 from fusee.lint.finding import Finding, Rule
-from fusee.lint.sources import Function, Project
+from fusee.lint.sources import Project
 from fusee.lint.workflow_code import WorkflowFunction, reachable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Iterable
+    from types import CodeType
 
-RELIABLE_RULES = frozenset(
-    {
-        *(Rule.CLOCK, Rule.RANDOMNESS, Rule.IO, Rule.THREAD),
-        *(Rule.DIRECT_STEP, Rule.MISSING_RETURN, Rule.STEP_STATE),
-    }
-)
+    from fusee.sdk.workflow import Workflow
+
+RELIABLE_RULES = frozenset({Rule.DIRECT_STEP, Rule.MISSING_RETURN, Rule.STEP_STATE})
 _LISTED_MAX = 10
 _INSTALLED = frozenset(("site-packages", "dist-packages"))
 
 
-def mistakes_text(functions: Iterable[Callable[..., Any]]) -> str:
-    """Describe what the reliable rules find in some workflows; "" if they find nothing."""
-    inner = map(inspect.unwrap, functions)
-    own = (one for one in inner if inspect.isfunction(one) and _package_of(one) != "fusee")
-    places = [
-        (_package_of(one), one.__code__.co_filename, one.__code__.co_firstlineno) for one in own
-    ]
-    if not (findings := _findings(frozenset(places))):
-        return ""
+class _Place(NamedTuple):
+    """Where a workflow is defined."""
+
+    package: str
+    file: str
+    code: CodeType
+
+
+def mistakes_of(workflows: Iterable[Workflow[Any, Any]]) -> dict[Workflow[Any, Any], entry.Finding]:
+    """Return a diagnostic for each workflow in which the reliable rules find something."""
+    places = {one: place for one in workflows if (place := _place_of(one)) is not None}
+    found = _findings(frozenset(places.values()))
+    return {one: _diagnostic(one, found[place]) for one, place in places.items() if found[place]}
+
+
+def _place_of(workflow: Workflow[Any, Any]) -> _Place | None:
+    function = inspect.unwrap(workflow.fn)
+    package = str(function.__module__).partition(".")[0]
+    if package == "fusee" or not inspect.isfunction(function):
+        return None
+    return _Place(package, function.__code__.co_filename, function.__code__)
+
+
+def _diagnostic(workflow: Workflow[Any, Any], findings: list[Finding]) -> entry.Finding:
     lines = [f"{one.path}:{one.line}: {one.message} [{one.rule}]" for one in findings[:_LISTED_MAX]]
     if len(findings) > _LISTED_MAX:
         lines.append(f"and {len(findings) - _LISTED_MAX:,} more, which `fusee check` lists")
+    head = f"the code of {workflow.name}@{workflow.version} would not replay correctly:"
     hint = f"To accept one line, end it with a comment such as # fusee: ignore[{findings[0].rule}]"
-    return "\n  ".join(["workflow code has calls that a replay would not repeat:", *lines, hint])
-
-
-def _package_of(function: Callable[..., Any]) -> str:
-    return str(function.__module__).partition(".")[0]
+    text = "\n  ".join([head, *lines, hint])
+    return entry.Finding("unsafe-workflow-code", text, workflow=workflow.name, logger="fusee")
 
 
 @lru_cache(maxsize=32)
-def _findings(places: frozenset[tuple[str, str, int]]) -> list[Finding]:
-    """Check the functions at these packages, files and first lines. A simulator opens often."""
-    files = {Path(file) for _, file, _ in places}
-    imported = _imported_files({package for package, _, _ in places})
-    # Earlier releases follow no chains, and a program that they open must still open.
-    project = Project([], files | imported, follows_chains=False)
-    entries = [
-        (module, node)
-        for _, file, line in places
-        if (module := project.module_at(Path(file))) is not None
-        for node in module.parents
-        if isinstance(node, Function) and (*node.decorator_list, node)[0].lineno == line
-    ]
+def _findings(places: frozenset[_Place]) -> dict[_Place, list[Finding]]:
+    """Check the functions at some places. A simulator opens often, so the result is cached."""
+    files = {Path(place.file) for place in places}
+    project = Project([], files | _imported_files({place.package for place in places}))
+    return {place: _findings_at(project, place) for place in places}
+
+
+def _findings_at(project: Project, place: _Place) -> list[Finding]:
+    if (module := project.module_at(Path(place.file))) is None:
+        return []
+    entries = [(module, node) for node in module.functions_at(place.code.co_firstlineno)]
     findings = findings_in(reachable(project, entries, WorkflowFunction.certainly_reached))
     return sorted(finding for finding in findings if finding.rule in RELIABLE_RULES)
 

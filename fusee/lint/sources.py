@@ -71,10 +71,14 @@ class Module:
         self.parents: dict[ast.AST, ast.AST] = {}
         self.imports: dict[str, str] = {}
         """The dotted name that each imported name stands for."""
+        self._functions: dict[int, list[Scope]] = {}
         for node in ast.walk(self.tree):
             self.parents.update(dict.fromkeys(ast.iter_child_nodes(node), node))
             if isinstance(node, ast.Import | ast.ImportFrom):
                 self._add_import(node)
+            elif isinstance(node, Scope):
+                first = (*getattr(node, "decorator_list", ()), node)[0]
+                self._functions.setdefault(first.lineno, []).append(node)
 
     def _add_import(self, node: ast.Import | ast.ImportFrom) -> None:
         for alias in node.names:
@@ -85,6 +89,10 @@ class Module:
                 package = self._package[: len(self._package) + 1 - node.level][-1:]
                 names = (*(package if node.level else ()), node.module, alias.name)
                 self.imports[alias.asname or alias.name] = ".".join(filter(None, names))
+
+    def functions_at(self, line: int) -> list[Scope]:
+        """Return the functions and lambdas whose code objects have this first line."""
+        return self._functions.get(line, [])
 
     def ancestors(self, node: ast.AST) -> Iterator[ast.AST]:
         """Yield the nodes that contain a node, innermost first."""
@@ -144,16 +152,9 @@ def _name_of(path: Path) -> str:
 class Project:
     """All files under check. It resolves a name to its definitions, also across files."""
 
-    def __init__(
-        self, modules: list[Module], others: Iterable[Path] = (), *, follows_chains: bool = True
-    ) -> None:
-        """`others` are parsed only if a name may lead to them, and skipped if that fails.
-
-        `follows_chains` also finds the members of a call's result or of a field, as in
-        `Flow(ctx).run` and `self.part.run`.
-        """
+    def __init__(self, modules: list[Module], others: Iterable[Path] = ()) -> None:
+        """`others` are parsed only if a name may lead to them, and skipped if that fails."""
         self.modules = modules
-        self._follows_chains = follows_chains
         self._by_name: defaultdict[str, list[Module]] = defaultdict(list)
         for module in modules:
             self._by_name[module.parts[-1]].append(module)
@@ -255,8 +256,6 @@ class Project:
 
     def members(self, module: Module, node: ast.Attribute) -> list[Definition]:
         """Return the field or method that an attribute names, if its owner's class is known."""
-        if not (self._follows_chains or isinstance(node.value, ast.Name)):
-            return []
         return self._members(self._classes_of(module, node.value), node.attr)
 
     def _classes_of(self, module: Module, node: ast.expr) -> list[Definition]:

@@ -10,11 +10,13 @@ from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel
 from fusee.base.remote_versions import RemoteVersions
 from fusee.base.version import __version__
 from fusee.engine.ops.message import stage
+from fusee.engine.program import detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.runs.run_state import Hold
 from fusee.record.codec.signature import UNVALIDATED_RELEASE
@@ -51,6 +53,17 @@ def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
     )
 
 
+def _is_held_for(mistake: Finding, run: RunState, machine: Machine) -> bool:
+    """Return whether a mistake in its workflow's source holds a run, before any code executes.
+
+    A run that has begun may have recorded the mistake already. It is held only if another build
+    has recorded its last turn, and that build had to pass this check too.
+    """
+    is_deployed = run.has_new_build and machine.facts.format_level >= FormatLevel.CHECKED_CODE
+    is_new = not machine.replaying or is_deployed
+    return is_new and run.is_open and machine.policy.stops(mistake.code)
+
+
 class Loader:
     """Loads the code of runs for one engine. Implements `sdk.activation.RunServices`."""
 
@@ -83,6 +96,10 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
+        if self._registry.mistakes:
+            mistake = self._registry.mistakes.get(workflow)
+            if mistake is not None and _is_held_for(mistake, run, machine):
+                return Hold(detailed("diagnostic", mistake.code), stop_text(mistake))
         kind = Activation
         if facts.format_level < NEWEST_CODEC_LEVEL:
             is_legacy = facts.format_level < FormatLevel.RUN_SEMANTICS

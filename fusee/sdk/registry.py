@@ -19,6 +19,7 @@ from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
     from fusee.api.code_types import CodeTypes
+    from fusee.base.diagnostics.entry import Finding
     from fusee.sdk.interceptors import Interceptor, InterceptorChain
 
 LOGGER = logger("fusee")
@@ -37,6 +38,8 @@ class Registry:
         self.interceptors = chain_of(interceptors)
         self.declared_types: list[CodeTypes] = []
         """The types of code that has no annotations, because it is in a host's program."""
+        self.mistakes: dict[Workflow[Any, Any], Finding] = {}
+        """What the opening has found in the source of workflows."""
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
         self._chosen: dict[tuple[str, str | None], str] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]

@@ -1,116 +1,195 @@
-"""Under `strict`, an engine opens only if the reliable rules accept its workflows."""
+"""A mistake in a workflow's source holds the runs of that workflow, and the engine opens."""
 
 import importlib
+import re
 import sys
 from textwrap import indent
 
 import pytest
 
-from fusee import ConfigError, Engine
+from fusee import Engine
+from fusee.base.format_levels import FormatLevel
+from tests.support.run_levels import started_at
+from tests.support.waiting import wait_until
 
 HEAD = """
-import asyncio, os, random, time, uuid
 import fusee
 from fusee import Context
 from . import helpers
 
+CALLS = []
+SEEN = {"runs": 0, "shop": "north"}
+
 @fusee.step
-async def charge(reference: str = "") -> None: ...
+async def charge(reference: str = "") -> None:
+    CALLS.append(reference)
+    SEEN["runs"] += 1
 
 async def twice(ctx, function):
     await ctx.step(function)
     await ctx.step(function)
 
+class Flow:
+    async def run(self): await charge()
+
 @fusee.workflow
-async def unregistered(ctx: Context) -> None:
-    await ctx.step(charge, str(uuid.uuid1()))
+async def other(ctx: Context) -> str:
+    return "done"
 
 @fusee.workflow(
     name="flow",
 )
 async def flow(ctx: Context):
 """
-HELPERS = "import uuid\ndef reference():\n    return str(uuid.uuid4())\n"
+HELPERS = """
+RATES = {}
+def fetch_rates(): RATES.update(vat=19)
+def renew(ctx): ctx.continue_as_new()
+"""
+HELD = "diagnostic:unsafe-workflow-code"
+DIRECT = "await charge()\nawait ctx.wait_for('go')"
+
+
+def forget_modules():
+    for name in [name for name in sys.modules if name.startswith("linted_shop")]:
+        del sys.modules[name]
 
 
 @pytest.fixture
-def open_with(tmp_path, monkeypatch):
-    """Return a function that opens and closes an engine whose workflow has a given body."""
+def deploy(tmp_path, monkeypatch):
+    """Return a function that gives `flow` a body, and returns an engine and the module."""
     package = tmp_path / "linted_shop"
     package.mkdir()
     monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
 
-    def open_with(body, **settings):
+    def deploy(body, *, strict=True, **settings):
+        forget_modules()
         (package / "helpers.py").write_text(HELPERS)
         (package / "flows.py").write_text(HEAD + indent(body, "    "))
-        flow = importlib.import_module("linted_shop.flows").flow
-        with Engine.open(tmp_path / "data", workflows=[flow], **settings):
-            pass
+        shop = importlib.import_module("linted_shop.flows")
+        workflows = [shop.flow, shop.other]
+        return Engine.open(tmp_path / "data", workflows=workflows, strict=strict, **settings), shop
 
-    yield open_with
-    for name in [name for name in sys.modules if name.startswith("linted_shop")]:
-        del sys.modules[name]
+    yield deploy
+    forget_modules()
+
+
+def settled(engine):
+    """Return the description of run "a", once it is held, has ended or waits for its signal."""
+    return wait_until(
+        engine.sync.get("flow", "a").describe,
+        lambda info: info.held or info.status != "running" or "go" in str(info.pending),
+    )
 
 
 @pytest.mark.parametrize(
     ("body", "found"),
     [
-        ("return time.time()", r"flows.py:22: time.time\(\) reads the clock.*\[clock\]"),
-        ("await ctx.step(charge, helpers.reference())", r"helpers.py:3: .*\[randomness\]"),
-        ("open('mail', 'w')", r"\[io\]"),
-        ("await asyncio.to_thread(print)", r"\[thread\]"),
-        ("await charge()", r"\[direct-step\]"),
-        ("ctx.continue_as_new()", r"\[missing-return\]"),
+        ("await charge()", r"flows.py:29: the step charge is called directly.*\[direct-step\]"),
+        ("await Flow().run()", r"\[direct-step\]"),
+        ("helpers.renew(ctx)", r"helpers.py:4: .*\[missing-return\]"),
         ("a = []\ndef pay(): a.append(1)\nawait ctx.step(pay)\nreturn a", r"\[step-state\]"),
-        ("@ctx.on_signal('a')\ndef handle(_): random.random()", r"\[randomness\]"),
-        ("return time.time()  # fusee: ignore[io]", r"\[clock\]"),
-        ("random.random()\n" * 12, "and 2 more"),
+        ("await ctx.step(charge)\nreturn CALLS", "changes CALLS"),
+        ("await ctx.step(charge)\nreturn SEEN['runs']", "changes SEEN"),
+        ("await ctx.step(helpers.fetch_rates)\nreturn helpers.RATES.get('vat')", "changes RATES"),
+        ("@ctx.on_signal('a')\nasync def handle(_): await charge()", r"\[direct-step\]"),
+        ("await charge()  # fusee: ignore[io]", r"\[direct-step\]"),
+        ("await charge()\n" * 12, "and 2 more"),
     ],
 )
-def test_a_mistake_refuses_the_opening_before_anything_is_written(open_with, tmp_path, body, found):
-    with pytest.raises(ConfigError, match=rf"(?s){found}.*unsafe-workflow-code"):
-        open_with(body, strict=True)
+def test_a_mistake_holds_only_its_workflow_before_any_code_runs(deploy, caplog, body, found):
+    engine, shop = deploy(body)
 
-    assert not (tmp_path / "data").exists()
+    with engine:
+        assert "[unsafe-workflow-code]" in caplog.text
+        engine.sync.start(shop.flow, "a")
+        info = settled(engine)
+
+        assert engine.sync.run(shop.other, "b") == "done"
+    assert (info.held, shop.CALLS) == (HELD, [])
+    assert re.search(found, info.held_text)
 
 
 @pytest.mark.parametrize(
     "body",
     [
-        "await ctx.step(charge, str(ctx.uuid4()))",
-        "await ctx.step(lambda: helpers.reference())",
-        "return time.time()  # fusee: ignore[clock]",
-        "ctx.log.info('%s', time.time())",
-        "def send(): open('mail', 'w')\nawait twice(ctx, send)",
-        "for number in set(ctx.info.memo['numbers']):\n    await ctx.step(charge, str(number))",
-        "await ctx.step(charge, os.getenv('SHOP', ''))",
+        "await ctx.step(lambda: charge())",
+        "await charge()  # fusee: ignore[direct-step]",
+        "async def send(): await charge()\nawait twice(ctx, send)",
+        "await ctx.step(charge)\nCALLS.append('end')\nSEEN['runs'] -= 1",
+        "await ctx.step(charge)\nctx.log.info('%s', len(CALLS))",
+        "await ctx.step(charge, SEEN['shop'])",
+        "await ctx.step(charge)\nawait ctx.step(CALLS.clear)",
+        "CALLS = [1]\nawait ctx.step(charge)\nreturn CALLS",
     ],
 )
-def test_a_program_that_may_be_correct_opens(open_with, caplog, body):
-    open_with(body, strict=True)
+def test_a_program_that_may_be_correct_runs(deploy, caplog, body):
+    engine, shop = deploy(body)
 
+    with engine:
+        engine.sync.start(shop.flow, "a")
+
+        assert settled(engine).status == "completed"
     assert "unsafe-workflow-code" not in caplog.text
-
-
-def test_a_mistake_that_earlier_releases_did_not_find_does_not_refuse_the_opening(open_with):
-    open_with("class Flow:\n    def run(self): return time.time()\nFlow().run()", strict=True)
 
 
 @pytest.mark.parametrize(
     ("strict", "action", "warns"),
-    [(False, None, False), (False, "warn", True), (True, "warn", True), (True, "ignore", False)],
+    [(False, None, True), (True, "warn", True), (True, "ignore", False)],
 )
-def test_the_action_of_the_code_outranks_strict(open_with, caplog, strict, action, warns):
+def test_the_action_of_the_code_outranks_strict(deploy, caplog, strict, action, warns):
     diagnostics = action and {"unsafe-workflow-code": action}
+    engine, shop = deploy("await charge()", strict=strict, diagnostics=diagnostics)
 
-    open_with("return time.time()", strict=strict, diagnostics=diagnostics)
+    with engine:
+        engine.sync.run(shop.flow, "a")
 
     assert ("[unsafe-workflow-code]" in caplog.text) == warns
 
 
-def test_a_workflow_without_source_opens():
+def begin(deploy, body, **settings):
+    engine, shop = deploy(body, build="1", **settings)
+    with engine:
+        engine.sync.start(shop.flow, "a")
+        assert not settled(engine).held
+
+
+def outcome(deploy, body, build):
+    """Let the run go on, and return why it is held, or else its status."""
+    engine, _ = deploy(body, build=build)
+    with engine:
+        run = engine.sync.get("flow", "a")
+        run.signal("go")
+        info = wait_until(run.describe, lambda info: info.held or info.status != "running")
+    return info.held or info.status
+
+
+def test_a_run_goes_on_with_the_build_under_which_it_has_recorded_the_mistake(deploy):
+    begin(deploy, DIRECT, strict=False)
+
+    assert outcome(deploy, DIRECT, "1") == "completed"
+
+
+def test_a_run_of_an_earlier_level_goes_on_after_an_upgrade(deploy):
+    with started_at(FormatLevel.CHECKED_CODE - 1):
+        begin(deploy, DIRECT, strict=False)
+
+    assert outcome(deploy, DIRECT, "2") == "completed"
+
+
+def test_a_deploy_with_a_mistake_holds_an_open_run_until_it_is_corrected(deploy):
+    begin(deploy, "await ctx.wait_for('go')")
+
+    assert outcome(deploy, DIRECT, "2") == HELD
+    engine, _ = deploy("await ctx.wait_for('go')", build="3")
+    with engine:
+        assert engine.sync.get("flow", "a").result() is None
+
+
+def test_a_workflow_without_source_runs():
     scope = {"__name__": "prompt"}
-    exec("import fusee, time\n@fusee.workflow\nasync def flow(ctx): return time.time()", scope)
+    exec("import fusee\n@fusee.workflow\nasync def flow(ctx): return 1", scope)
 
     with Engine.open(":memory:", workflows=[scope["flow"]], strict=True) as engine:
-        assert engine.sync.run(scope["flow"], "a") > 0
+        assert engine.sync.run(scope["flow"], "a") == 1

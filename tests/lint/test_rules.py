@@ -152,7 +152,7 @@ BODIES = {
         await ctx.step(trip.refund)
         await ctx.step(trip.connect)
         await ctx.step(harmless, undo)
-        return done, total, seen, names, table, events, trip.seats
+        return done, total, seen, names, table, trip.seats
     """,
     "validators that change the workflow's state": """
         seen = set()

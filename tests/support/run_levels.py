@@ -6,7 +6,8 @@ children, and the run that continues it, start at the group's level, as they do 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 
 import pytest
 from msgspec.structs import replace
@@ -29,6 +30,17 @@ def install(level: int) -> None:
         return _start(core, workflow_id, started, *args, **kwargs)
 
     start.start = with_start.start = start_at_level
+
+
+@contextmanager
+def started_at(level: int) -> Generator[None]:
+    """Like `install`, but only during the block."""
+    before = start.start
+    install(level)
+    try:
+        yield
+    finally:
+        start.start = with_start.start = before
 
 
 def skip_tests_of_later_levels(items: Sequence[pytest.Item], level: int) -> None:

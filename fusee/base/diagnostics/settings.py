@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.base.diagnostics.entry import PYTHON, Diagnostic
+from fusee.base.diagnostics.entry import Diagnostic
 
 ENTRIES = (
     Diagnostic(
@@ -16,17 +16,6 @@ ENTRIES = (
         "A setting that people give in days is a plain number, which means seconds.",
         'Add the unit, as in `"7d"`.',
         stops="opening",
-    ),
-    Diagnostic(
-        "unsafe-workflow-code",
-        "A Python workflow has a call that a replay would not repeat, such as `uuid4()` or"
-        " `open()`. The engine looks for those when it opens, with the reliable rules of"
-        " `fusee check`.",
-        "Correct the line, or end it with `# fusee: ignore[RULE]`.",
-        stops="opening",
-        is_strict=True,
-        default="ignore",
-        languages=PYTHON,
     ),
     Diagnostic(
         "volatile-directory",

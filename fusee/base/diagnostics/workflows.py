@@ -6,6 +6,16 @@ from fusee.base.diagnostics.entry import ALL, HOSTED, PYTHON, Diagnostic
 
 ENTRIES = (
     Diagnostic(
+        "unsafe-workflow-code",
+        "The source of a workflow calls a step directly, drops the result of `continue_as_new`, or"
+        " reads a variable that a step changes. The engine finds that when it opens. A run that has"
+        " begun is held only by a deploy that has the mistake.",
+        "Correct the line, or end it with `# fusee: ignore[RULE]`.",
+        stops="run",
+        is_strict=True,
+        languages=PYTHON,
+    ),
+    Diagnostic(
         "unawaited-failure",
         "An operation, a task or a callback has failed, and no code has awaited it. The run goes"
         " on as if it had succeeded.",

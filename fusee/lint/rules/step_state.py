@@ -1,4 +1,4 @@
-"""Find a step that changes the workflow's state, as a closure or as a method of a local object.
+"""Find a step that changes the workflow's state: a variable, a local object or a global.
 
 A replay does not call the step, so the change is lost. State that no workflow code reads is left
 alone, such as a client that a step opens on first use. A replay does not call the validator of an
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
 from fusee.lint.sources import Function, Scope, own_nodes, parameters
+from fusee.lint.uses import is_only_logged
 from fusee.lint.workflow_code import has_decorator
 
 if TYPE_CHECKING:
@@ -42,8 +43,10 @@ def check(function: WorkflowFunction) -> Iterator[Violation]:
                         " make the change in the handler"
                     )
                     yield Violation(use, Rule.STEP_STATE, text)
-        elif isinstance(node, ast.Attribute) and (step := function.step_call_of(node)):
-            yield from _report(step, _changed_by_method(function, node))
+        elif isinstance(node, ast.Name | ast.Attribute) and (step := function.step_call_of(node)):
+            if isinstance(node, ast.Attribute):
+                yield from _report(step, _changed_by_method(function, node))
+            yield from _report(step, _changed_globals(function, node))
 
 
 def _uses_as_validator(function: WorkflowFunction, nested: Scope) -> Iterator[ast.expr]:
@@ -108,6 +111,57 @@ def _changed_by_method(function: WorkflowFunction, method: ast.Attribute) -> Ite
                     and _is_field_read(function, method, field.attr)
                 ):
                     yield f"{owner.id}.{field.attr}"
+
+
+def _changed_globals(function: WorkflowFunction, step: ast.expr) -> Iterator[str]:
+    """Yield each variable of a module that a step changes, and whose value the function uses."""
+    project = function.project
+    for home, defined in project.definitions(function.module, step):
+        if not isinstance(defined, Function):
+            continue
+        for variable in _changed_variables(function, home, defined):
+            bindings = project.local_bindings(home, variable)
+            if bindings is project.bindings(home.tree).get(variable.id):
+                part = _part_of(home, variable)
+                if any(_uses_value(function, one, bindings, part) for one in function.nodes):
+                    yield variable.id
+
+
+def _uses_value(
+    function: WorkflowFunction, node: ast.AST, bindings: list[ast.AST], part: str
+) -> bool:
+    """Return whether a node reads a global, or its `part`, for more than a change or the log."""
+    if not isinstance(node, ast.Name | ast.Attribute):
+        return False
+    if [one for _, one in function.project.definitions(function.module, node)] != bindings:
+        return False
+    if len({part, _part_of(function.module, node)} - {""}) > 1:
+        return False
+    whole: ast.expr = node
+    while isinstance(outer := function.parent(whole), ast.Attribute | ast.Subscript):
+        if outer.value is not whole:
+            break
+        whole = outer
+    if isinstance(whole.ctx, ast.Store | ast.Del):
+        return False
+    is_change = isinstance(whole, ast.Attribute) and whole.attr in _CHANGING_METHODS
+    if is_change and isinstance(function.parent(outer), ast.Expr):
+        return False
+    step = function.step_call_of(whole)
+    is_step_function = step is not None and step.args[:1] == [whole]
+    return not (is_step_function or is_only_logged(function, node))
+
+
+def _part_of(module: Module, variable: ast.expr) -> str:
+    """Return the field or the constant key that follows a variable, or "" for all of it."""
+    match use := module.parents[variable]:
+        case ast.Subscript(slice=ast.Constant(value=key)):
+            return repr(key)
+        case ast.Attribute(attr=name):
+            call = module.parents[use]
+            return "" if isinstance(call, ast.Call) and call.func is use else name
+        case _:
+            return ""
 
 
 def _is_field_read(function: WorkflowFunction, step: ast.Attribute, field: str) -> bool:

@@ -191,7 +191,7 @@ async def weigh(parcel: Parcel, *, box: Parcel) -> int:
 
 @workflow
 async def ship(ctx: Context) -> tuple[int, int]:
-    op = ctx.step(weigh, Parcel(40), box=Parcel(2))
+    op = ctx.step(weigh, Parcel(40), box=Parcel(2))  # fusee: ignore
     return await op, sum(ref() is not None for ref in weighed)
 
 

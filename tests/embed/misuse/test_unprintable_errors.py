@@ -56,7 +56,7 @@ async def tries_again(ctx: Context) -> None:
 
 @workflow
 async def returns_something_else(ctx: Context) -> Any:
-    ctx.continue_as_new()
+    ctx.continue_as_new()  # fusee: ignore
     return Speechless(None)
 
 

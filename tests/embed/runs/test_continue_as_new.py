@@ -205,7 +205,7 @@ async def hasty(ctx: Context, how: str) -> str:
     op = ctx.step(note if how != "read-only" else fusee.step(read_only=True)(_look), "x")
     if how == "catches":
         with pytest.raises(PendingAtContinue) as refused:
-            ctx.continue_as_new("done")
+            ctx.continue_as_new("done")  # fusee: ignore
         assert refused.value.steps == ("note",)
         await op
     return ctx.continue_as_new("done")
@@ -231,7 +231,7 @@ async def test_a_run_does_not_continue_while_its_steps_are_under_way() -> None:
 async def forgetful(ctx: Context, times: int) -> str | None:
     await ctx.step(note, "x")
     if times:
-        ctx.continue_as_new(times - 1)
+        ctx.continue_as_new(times - 1)  # fusee: ignore
     return None
 
 

@@ -59,7 +59,7 @@ async def test_a_continuation_as_another_workflow_names_the_line_to_write() -> N
     @workflow
     async def mirror(ctx: Context) -> str:
         with pytest.raises(PayloadMismatch, match=r"another workflow.*await ctx\.child\(drop, "):
-            ctx.continue_as_new(drop, "orders")
+            ctx.continue_as_new(drop, "orders")  # fusee: ignore
         return await ctx.child(drop, ctx.info.id + "-next", "orders")
 
     async with opened(mirror, drop) as world:

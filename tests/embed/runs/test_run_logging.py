@@ -56,7 +56,7 @@ def test_a_failure_that_a_caller_gets_is_not_told_twice(caplog: pytest.LogCaptur
 @workflow
 async def sold_out(ctx: Context, days: int) -> None:
     if days:
-        ctx.continue_as_new(days - 1)
+        ctx.continue_as_new(days - 1)  # fusee: ignore
     raise LookupError("tea")
 
 
