@@ -668,7 +668,7 @@ class Engine(OpenableEngine):
             payload,
             hash128(request_id.encode()),
             policy.on_conflict,
-            policy.reuse,
+            policy.reuse or "allow_failed_only",
             options.attributes,
             definition.retention_s,
             is_acknowledged,
@@ -678,6 +678,7 @@ class Engine(OpenableEngine):
             else definition.queue._as_default(options.run_options),  # pyright: ignore[reportPrivateUsage]
             None,
             options.request_id is not None and (message is None or message.is_id_given),
+            is_reuse_given=policy.reuse is not None,
         )
         if message is not None:
             request = with_message(request, message)
