@@ -244,11 +244,13 @@ class FormatLevel(IntEnum):
     """A stored value keeps its meaning when an enum's members or positional fields move."""
     NEWER_VALUES = 9
     """Payloads may have frozen dicts, sentinels and the extra items of a `TypedDict`."""
+    MASKED_ATTRIBUTES = 9
+    """A credential that is masked in an error's message is masked in its attributes too."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
 NEWEST_LEVEL: Final[int] = max(FormatLevel).value
-NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.CONVERTED_ARGUMENTS.value
+NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.NEWER_VALUES.value
 """The last level that changed how values are encoded.
 
 Only runs below it need `call_at_level`. A later level that changes an encoding must raise this too.
