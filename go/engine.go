@@ -116,11 +116,6 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
 		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)
 	}
-	ignoresVariables := config.Dir != "" && config.Dir != ":memory:" && config.File == "" && ctx.Value(bridge.TestKey{}) == nil
-	if ignoresVariables && os.Getenv("FUSEE_ENCRYPTION_KEY_FILE") != "" && open.Settings["encryption_key_file"] == nil {
-		return nil, errorf(ErrConfig, "with Dir, the engine would ignore FUSEE_ENCRYPTION_KEY_FILE and store plain text;"+
-			" use FUSEE_DIR instead of Dir, or put encryption_key_file into Settings")
-	}
 	open.Features = []string{"batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"}
 	open.StepThreads = true
 	s, err := openSession(ctx, config, open, nil)

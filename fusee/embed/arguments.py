@@ -12,6 +12,7 @@ from msgspec import UNSET
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
+from fusee.embed.ignored_variables import BACKUP, KEY, refuse_ignored_variables
 from fusee.embed.switches import with_hang_switch, with_switches
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
@@ -27,13 +28,18 @@ if TYPE_CHECKING:
 
 
 def resolve_config(
-    source: StrPath | EngineConfig | None, cluster: Cluster | None, **arguments: Any
+    source: StrPath | EngineConfig | None,
+    cluster: Cluster | None,
+    *,
+    lacks_key: bool = False,
+    **arguments: Any,
 ) -> tuple[EngineConfig, Cluster | None]:
     """Return the configuration of an engine, and its cluster. Arguments win over `source`.
 
     `arguments` are fields of `EngineConfig`, each of them `UNSET` if the caller left it out. A
     caller that gives a directory and no source gets neither a file nor the environment, except for
     `FUSEE_BUILD` and the switches: the deploy sets those, and the program need not know of them.
+    It is refused if that would drop a backup, a group, or with `lacks_key` a key.
     """
     _check_python()
     given = {name: value for name, value in arguments.items() if value is not UNSET}
@@ -46,6 +52,9 @@ def resolve_config(
             with_switches(replace(source or EngineConfig(), **given), given)
         )
         check_config(config)
+        if source is None:
+            is_chosen = {KEY: not lacks_key, BACKUP: BACKUP in given, CLUSTER: cluster is not None}
+            refuse_ignored_variables(config.dir, [name for name in is_chosen if is_chosen[name]])
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
         _refuse_other_url(config)

@@ -32,6 +32,7 @@ from fusee.embed.arguments import (
     with_default_build,
 )
 from fusee.embed.engine import Engine, backend_opener
+from fusee.embed.ignored_variables import refuse_ignored_variables
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
 from fusee.host.diagnostics import begin_diagnostics
@@ -139,6 +140,9 @@ def _config_of(opening: incoming.Open) -> EngineConfig:
     is_replay = opening.replay is not None  # It may read a group's file, but is no replica.
     if opening.dir is not None and opening.config is None:
         loaded = load_config(os.devnull, {}, overrides=settings)
+        if not is_replay:
+            chosen = {key.partition(".")[0] for key in (*settings, *loaded.origins)}
+            refuse_ignored_variables(loaded.config.dir, chosen)
     else:
         loaded = load_config(opening.config, for_client=is_replay, overrides=settings)
     loaded.report()

@@ -110,6 +110,11 @@ def load_config(
     return LoadedConfig(config, path, origins, tuple(findings))
 
 
+def keys_in_file(file: StrPath) -> set[str]:
+    """Return the keys that a file sets, which variables may complete. Raises `ConfigError`."""
+    return {entry.setting.key for entry in _file_entries(Path(file).expanduser())}
+
+
 def read_variable(setting: Setting, text: str) -> Any:
     """Return the checked value of one setting's variable. Raises `ConfigError`."""
     (entry,) = _environment_entries({setting.variable: text})

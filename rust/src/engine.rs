@@ -6,7 +6,7 @@ use crate::serving::{self, Serving};
 use crate::session::{Owner, Session, Setup};
 use crate::values::{self, Check};
 use crate::workflow::{Code, Site, code_of};
-use crate::{Client, ContextPropagator, Ctx, Failure, Payload, Result, Workflow, kind};
+use crate::{Client, ContextPropagator, Ctx, Failure, Payload, Result, Workflow};
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::panic::Location;
@@ -14,8 +14,6 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
-
-const KEY_VARIABLE: &str = "FUSEE_ENCRYPTION_KEY_FILE";
 
 /// The untyped code of one version of a workflow.
 pub(crate) struct WorkflowCode {
@@ -211,7 +209,6 @@ impl Engine {
     /// Starts a host, and returns once its engine is open and continues its runs. Steps run on the caller's
     /// tokio runtime. The SDK installs no signal handler.
     pub async fn open<S>(config: Config<S>) -> Result<Self, Failure> {
-        check_ignored_key(&config.setup.open)?;
         let owner = Session::open(config.setup).await?;
         Ok(Self { client: Client::of(owner.0.clone()), owner })
     }
@@ -224,7 +221,7 @@ impl Engine {
     /// Runs remote steps for pools until the engine closes, and returns at once. Any engine can serve: a
     /// standalone one, each replica of a group, a worker or a client.
     ///
-    /// It fails with [`kind::CONFIG`] if a pool already has one of the steps, or if `S` is not the type of the
+    /// It fails with [`crate::kind::CONFIG`] if a pool already has one of the steps, or if `S` is not the type of the
     /// engine's state.
     pub async fn serve<S: 'static>(&self, serving: Serving<S>) -> Result<(), Failure> {
         serving::serve(&self.owner.0, serving).await
@@ -246,21 +243,6 @@ impl Engine {
     pub fn host_pid(&self) -> u32 {
         self.owner.0.host.pid
     }
-}
-
-/// Refuses to store plain text while the environment names a key that the engine would ignore.
-fn check_ignored_key(open: &Fields) -> Result<(), Failure> {
-    let reads_variables =
-        open.text_of("dir").is_none_or(|dir| dir == ":memory:") || open.get("config").is_some();
-    let has_key =
-        matches!(open.get("settings"), Some(Field::Object(all)) if all.get("encryption_key_file").is_some());
-    if reads_variables || has_key || std::env::var_os(KEY_VARIABLE).is_none_or(|path| path.is_empty()) {
-        return Ok(());
-    }
-    let text = format!(
-        "with `dir`, the engine reads no setting from {KEY_VARIABLE}; use FUSEE_DIR instead, or `setting`"
-    );
-    Err(Failure::new(kind::CONFIG, text))
 }
 
 impl Deref for Engine {

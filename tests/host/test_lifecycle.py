@@ -43,6 +43,20 @@ def order_with(charge, seen):
     return order
 
 
+def test_a_host_with_a_directory_does_not_ignore_a_variable_for_its_backup(
+    open_host, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("FUSEE_BACKUP_URL", str(tmp_path / "ignored"))
+
+    refused = open_host([], dir=str(tmp_path / "a"))
+    opened = open_host(
+        [], dir=str(tmp_path / "b"), settings={"backup": {"url": str(tmp_path / "c")}}
+    )
+
+    assert "ignore FUSEE_BACKUP_URL and have no backup" in str(refused.first)
+    assert opened.first["type"] != "fatal"
+
+
 def test_after_the_death_of_either_side_a_step_repeats_with_its_key_and_input(open_host, tmp_path):
     calls, seen = [], []
 

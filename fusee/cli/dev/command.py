@@ -33,6 +33,7 @@ from fusee.cli.options import Seconds, output_option, own_dir_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv, print_warning
 from fusee.cli.relays import Relays, relay_arguments, relay_options
 from fusee.embed.engine import Engine
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from fusee.web.api import PREFIX
 
@@ -146,6 +147,7 @@ def dev(
     try:
         engine = Engine.open(
             directory,
+            config=EngineConfig(),
             workflows=workflows,
             interceptors=loaded_interceptors,
             drain=drain_s,

@@ -276,18 +276,6 @@ public final class Engine extends Client implements AutoCloseable {
         }
 
         private Session start(ServedSteps served) {
-            if (dir != null
-                    && !dir.equals(":memory:")
-                    && configFile == null
-                    && !settings.containsKey("encryption_key_file")
-                    && !System.getenv()
-                            .getOrDefault("FUSEE_ENCRYPTION_KEY_FILE", "")
-                            .isEmpty()) {
-                throw new ConfigException(
-                        "with a directory or a server, the engine would ignore FUSEE_ENCRYPTION_KEY_FILE and store"
-                                + " plain text; use FUSEE_DIR instead, or pass encryption_key_file as a setting",
-                        null);
-            }
             return start(new Wire.OpenMessage().dir(dir), served::codeOf);
         }
 
