@@ -127,6 +127,7 @@ class NodeThread:
         wake_engine: Wake,
         tls: Tls | None = None,
         *,
+        is_plain: bool = False,
         checkpoints: CheckpointStore | None = None,
         history_file: HistoryFile | None = None,
         settings: ReplicaSettings | None = None,
@@ -135,6 +136,7 @@ class NodeThread:
     ) -> None:
         """`open_log` is called on the node's thread, with the function that wakes that thread.
 
+        `is_plain` admits every user where there is no TLS.
         `checkpoints` holds this replica's checkpoints, and is None if the log is never trimmed.
         `history_file` keeps the view history across restarts; None keeps it in memory only.
         `settings` are announced to the other members.
@@ -148,6 +150,7 @@ class NodeThread:
         """The configured timeouts, or None for the defaults."""
         self.settings = settings
         self._tls = tls
+        self._is_plain = is_plain
         self._checkpoints = checkpoints
         self._history_file = history_file
         self._is_history_unsaved = False
@@ -376,6 +379,7 @@ class NodeThread:
                 self._tls,
                 handler=handler,
                 rpc=self.calls,
+                is_plain=self._is_plain,
             )
             self.node.tracker.refused = self._peers.refused
             self.node.tracker.certificate_ends_s = self._peers.certificate_ends_s

@@ -42,7 +42,7 @@ class Cluster:
             creates them, or with cert-manager's `ca.crt`, `tls.crt` and `tls.key`.
         listen: The address to bind. The default is this replica's own address.
         plain: True allows connections without TLS, on a network that is secured in another way. It
-            is not needed if all addresses are on loopback.
+            is not needed if all addresses are on loopback, and only this user and root connect.
         silence_timeout: How long the other replicas wait for a silent primary before they replace
             it, from 150 ms to one hour. It matters for a host that hangs; a killed process is
             noticed at once.
@@ -100,12 +100,12 @@ class Cluster:
         files = tls_files_of(me, certificates, cert_file, key_file, ca_file)
         self.tls_files = None if files is None else TlsFiles(*files)
         self.timing = _timing(silence_timeout, max_silence_timeout, hang_timeout)
-        self._plain = plain
+        self.plain = plain
         self.check_secured(replicas)
 
     def check_secured(self, replicas: Mapping[str, str]) -> None:
         """Raise ValueError if these addresses need TLS, and neither it nor `plain` was given."""
-        if self.tls_files is not None or self._plain:
+        if self.tls_files is not None or self.plain:
             return
         far = [
             f"replica {name} is not on this machine"

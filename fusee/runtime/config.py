@@ -103,7 +103,7 @@ class ClusterConfig(_Table):
     ca_file: StrPath | None = _setting(
         types.PATH, "The cluster's certificate authority (PEM).", None
     )
-    plain: bool = _setting(types.BOOLEAN, "Talk to other machines without TLS.", False)
+    plain: bool = _setting(types.BOOLEAN, "Talk to other machines and users without TLS.", False)
     silence_timeout: Duration = _setting(
         types.duration(),
         "How long the other replicas wait for a silent primary before they replace it.",
@@ -254,7 +254,9 @@ class ServerConfig(_Table):
     ca_file: StrPath | None = _setting(
         types.PATH, "The authority of the server's and the workers' certificates (PEM).", None
     )
-    plain: bool = _setting(types.BOOLEAN, "Accept workers over TCP without TLS.", False)
+    plain: bool = _setting(
+        types.BOOLEAN, "Accept other machines and users over TCP without TLS.", False
+    )
     lease: Duration = _setting(
         types.duration(LEASE_S_MIN), "How long a silent worker keeps its shards.", LEASE_S
     )

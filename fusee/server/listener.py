@@ -20,6 +20,7 @@ from fusee.io.host import fork
 from fusee.io.host.busy_poll import BusyPoller
 from fusee.io.net.acceptor import ProtocolServer
 from fusee.io.net.listener import Listener
+from fusee.io.net.local_users import user_refusal
 from fusee.io.net.tls import EXPIRED, names_of
 from fusee.server.session import Peer
 from fusee.wire.certificate_roles import check_worker_certificate
@@ -58,18 +59,21 @@ class WorkerListener:
         tls: Tls | None,
         *,
         is_shared: bool,
+        is_plain: bool = False,
         may_poll: bool = False,
     ) -> None:
         """`coordinator` returns None until the server is open.
 
         With `is_shared`, the socket's group may connect, and not only the server's user. With
-        `may_poll`, local connections get a `BusyPoller`, which reads the real clock.
+        `is_plain`, everyone may connect over TCP without TLS (N-18). With `may_poll`, local
+        connections get a `BusyPoller`, which reads the real clock.
         """
         self.coordinator = coordinator
         self.may_poll = may_poll
         self.connections: set[_Connection] = set()
         self._tls = tls
         self._is_shared = is_shared
+        self._is_plain = is_plain
         self._checked_reloads = 0
         self._tcp: Listener | None = None
         self._unix: tuple[int, str] | None = None
@@ -158,6 +162,8 @@ class WorkerListener:
             shown = names_of(transport.get_extra_info("peercert") or {})
             if text := check_worker_certificate(self._tls.names, shown):
                 refusal = SessionEnd(EndReason.CERTIFICATE, text)
+        elif not self._is_plain and (text := user_refusal(sock, "server.plain")) is not None:
+            refusal = SessionEnd(EndReason.OTHER_USER, text or "the client has left")
         return Peer(join_address(host, port), False, refusal)
 
     def _unix_peer(self, sock: socket.socket) -> Peer:

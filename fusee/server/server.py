@@ -73,6 +73,7 @@ class Server:
             self._open_coordinator,
             self._tls,
             is_shared=settings.share_socket,
+            is_plain=settings.plain,
             may_poll=usable_cpus() > 1,  # Polling must leave a core for the worker.
         )
         opening = OpenProgress(tls=self._tls, settings=settings_of_server(config))

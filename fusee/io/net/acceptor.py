@@ -102,10 +102,15 @@ class ProtocolServer:
         name: str,
         make: Callable[[], asyncio.BaseProtocol],
         tls: ssl.SSLContext | None = None,
+        *,
+        admits: Callable[[socket.socket, Any], bool] | None = None,
     ) -> None:
-        """With `tls`, the listener's own `accept` must bound the number of connections."""
+        """With `tls`, the listener's own `accept` must bound the number of connections.
+
+        `admits` gets each connection and its address, before anything is read from it.
+        """
         self.sockets = (listener,)
-        self._make, self._tls = make, tls
+        self._make, self._tls, self._admits = make, tls, admits
         self._setups: set[asyncio.Task[None]] = set()
         self._acceptor = Acceptor(listener, name, self._on_accept)
 
@@ -124,6 +129,9 @@ class ProtocolServer:
             await asyncio.wait(self._setups)
 
     def _on_accept(self, connection: socket.socket, address: object) -> None:
+        if self._admits is not None and not self._admits(connection, address):
+            connection.close()
+            return
         task = asyncio.get_running_loop().create_task(self._set_up(connection))
         self._setups.add(task)
         task.add_done_callback(self._setups.discard)

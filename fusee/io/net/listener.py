@@ -17,6 +17,7 @@ from fusee.base.addresses import join_address
 from fusee.base.limits import HANDSHAKES_MAX
 from fusee.io.host import fork
 from fusee.io.net.acceptor import Acceptor, ProtocolServer
+from fusee.io.net.local_users import user_refusal
 from fusee.io.net.tls import reason_of
 
 if TYPE_CHECKING:
@@ -44,11 +45,15 @@ class Listener:
         on_refused: Callable[[str, str, str], None],
         tls: ssl.SSLContext | None,
         handshake_s: float,
+        *,
+        checks_users: bool = False,
     ) -> None:
         """`make` returns the protocol for each new connection.
 
         `on_refused` receives the address, a short reason and the details of each failed handshake.
+        With `checks_users` and without TLS, only this user and root may connect (N-18).
         """
+        self._admits = self._admits_user if checks_users else None
         self._make = make
         self._on_refused = on_refused
         self._tls = tls
@@ -71,7 +76,9 @@ class Listener:
         for listener in listeners:
             fork.keep_from_children(listener.fileno())
             if self._tls is None:
-                self._servers.append(ProtocolServer(listener, name, self._make))
+                self._servers.append(
+                    ProtocolServer(listener, name, self._make, admits=self._admits)
+                )
             else:
                 self._acceptors[listener] = Acceptor(listener, name, self._begin_handshake)
         return bound
@@ -90,6 +97,12 @@ class Listener:
         await asyncio.gather(*tasks, return_exceptions=True)
         for server in self._servers:
             await server.wait_closed()
+
+    def _admits_user(self, client: socket.socket, address: tuple[Any, ...]) -> bool:
+        refusal = user_refusal(client, "cluster.plain")
+        if refusal:
+            self._on_refused(f"{address[0]}:{address[1]}", "another user", refusal)
+        return refusal is None
 
     def _begin_handshake(self, client: socket.socket, address: tuple[Any, ...]) -> None:
         if len(self._handshakes) >= HANDSHAKES_MAX:

@@ -100,7 +100,9 @@ class Peers:
         handler: RequestHandler | None = None,
         rpc: RpcTransport | None = None,
         hello_s: float = HELLO_S,
+        is_plain: bool = False,
     ) -> None:
+        """Without TLS, only this user and root may connect, unless `is_plain` is set (N-18)."""
         self.me = me
         """The identity sent in future hellos. Changing it does not close existing connections."""
         self.refused = RefusalCounter()
@@ -113,6 +115,7 @@ class Peers:
         self._owner = owner
         self._random = random
         self._tls = tls
+        self._is_plain = is_plain
         self._hello_s = hello_s
         self._handler = handler
         self._rpc = rpc
@@ -145,7 +148,13 @@ class Peers:
         A second call adds an address. Raises OSError if the address cannot be bound.
         """
         listening = self._tls.listening if self._tls is not None else None
-        listener = Listener(self._connection, self.refused.note, listening, self._hello_s)
+        listener = Listener(
+            self._connection,
+            self.refused.note,
+            listening,
+            self._hello_s,
+            checks_users=not self._is_plain,
+        )
         self._listeners.append(listener)
         try:
             return await listener.open(host, port)

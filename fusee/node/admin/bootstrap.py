@@ -317,6 +317,7 @@ async def wait_for_init(
     *,
     on_waiting: Callable[[], None],
     checkpoint: Callable[[], Checkpoint] = Checkpoint,
+    is_plain: bool = False,
 ) -> Superblock:
     """Listen until the directory has joined a group, and return its superblock.
 
@@ -326,7 +327,7 @@ async def wait_for_init(
     """
     blank = UninitializedNode(device, me, environment, checkpoint)
     identity = LocalIdentity(me.cluster, 0, bytes(16), me.version)
-    peers = Peers(identity, _NoGroup(), environment.random, tls, handler=blank)
+    peers = Peers(identity, _NoGroup(), environment.random, tls, handler=blank, is_plain=is_plain)
     try:
         await peers.listen(host, port)
         on_waiting()

@@ -146,6 +146,7 @@ async def open_replicated_backend(
             environment,
             wake,
             tls,
+            is_plain=cluster.plain,
             checkpoints=store.transfer,
             history_file=history,
             settings=opening.settings,
@@ -463,6 +464,7 @@ async def await_group(
             port,
             tls,
             on_waiting=waiting,
+            is_plain=cluster.plain,
             checkpoint=partial(make_initial_checkpoint, device, stores),
         )
     finally:
