@@ -324,13 +324,13 @@ func TestErrors(t *testing.T) {
 			equal(t, describe(err), want)
 		}
 	})
-	t.Run("workflow code gets the fields of an error without masks", func(t *testing.T) {
+	t.Run("workflow code gets the fields of an error with the masks of its message", func(t *testing.T) {
 		const link = "https://pay.example/confirm?token=abc123"
 		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			found := &url.Error{}
 			errors.As(failWith(ctx, &url.Error{URL: link, Err: io.EOF}), &found)
 			return found.URL, nil
-		}), link)
+		}), "https://pay.example/confirm?token=***")
 	})
 	t.Run("a panic is retried and verdicts steer the retries", func(t *testing.T) {
 		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {

@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import fusee
-from fusee.base.format_levels import call_at_level
+from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.failure.credentials import is_credential
 from fusee.record.failure.encode import decode_failure, encode_failure, is_error
@@ -227,6 +227,49 @@ def test_text_is_masked_everywhere_but_in_the_applications_own_attributes(value)
         assert SECRET.encode() not in encode_failure(error)
         assert SECRET not in repr((round_trip(error), vars(round_trip(error))))
     assert field(value) == value
+
+
+def declined(message, **attributes):
+    error = app.Declined(message)
+    vars(error).update(attributes)
+    return error
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"https://shop/orders?page=2&access_token={SECRET}",
+        f"postgres://ann:{SECRET}@db/shop",
+        f"https://{SECRET}@git/shop",
+        f"Bearer {SECRET}",
+    ],
+)
+def test_what_a_message_loses_is_masked_in_the_applications_own_attributes(text):
+    shapes = [text, text.encode(), {"found": [text]}, urlsplit(text), SECRET]
+    wrapper = declined("the call failed", shapes=shapes)
+    wrapper.__cause__ = RuntimeError(f"503 from {text}")
+
+    for error in (declined(f"503 from {text}", shapes=shapes), wrapper):
+        assert SECRET.encode() not in encode_failure(error)
+        assert SECRET not in repr(vars(round_trip(error)))
+
+
+def test_a_short_credential_is_masked_only_where_it_is_one():
+    url, other = "https://shop/?token=a%2F1&page=2", "https://pay/?token=kept"
+    error = declined(f"503 from {url}", url=url, other=other, token="a/1", shelf="a/1")
+
+    found = round_trip(error)
+
+    assert (found.url, found.token) == ("https://shop/?token=***&page=2", "***")
+    assert (found.other, found.shelf) == (other, "a/1")
+
+
+def test_an_older_run_keeps_the_attributes_that_its_replay_may_pass_to_a_step():
+    error = declined(url := f"https://shop/?token={SECRET}", url=url)
+
+    assert SECRET.encode() in call_at_level(
+        FormatLevel.MASKED_ATTRIBUTES - 1, encode_failure, error
+    )
 
 
 class Signup(pydantic.BaseModel):

@@ -29,6 +29,14 @@ def test_code_gets_the_exact_fields_of_an_error_and_a_report_does_not():
     assert "abc123" not in str(FailureReader().read(payload))
 
 
+def test_the_exact_fields_lose_a_credential_that_the_message_has():
+    error = StepFailed("GET https://pay.example/?token=abc123", "Unconfirmed")
+    error.add_note(DATA_MARK + FIELDS)
+    keep_fields(error, FIELDS, is_exact=True)
+
+    assert b"abc123" not in encode_failure(error)
+
+
 @pytest.mark.parametrize(("level", "is_exact"), [(LEVEL - 1, True), (LEVEL, False)])
 def test_an_older_run_and_an_error_of_a_library_record_only_masked_fields(level, is_exact):
     assert b"abc123" not in recorded(level, is_exact=is_exact)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 from typing import Any, cast
+from urllib.parse import unquote
 
 from fusee.base.patterns import lazy_pattern
 
@@ -84,6 +85,50 @@ class Redactor:
 
     def __init__(self) -> None:
         self.secrets: list[str] = []
+        self.in_messages: dict[str, str] = {}
+        """Each text that is masked in a message of the failure, and what replaces it."""
+        self.parameters: set[str] = set()
+        """The masked values of the messages' URLs, including those too short to search for."""
+
+    def note_message(self, message: str) -> None:
+        """Note what `mask` removes from an error's message, for `mask_as_messages`."""
+        found: dict[str, str] = {}
+        for match in _USER_INFO.finditer(message):
+            found[match[0]] = f"://{MASK}@"
+            user_info = match[0][3:-1]
+            user, has_password, password = user_info.partition(":")
+            if has_password:
+                found[user_info + "@"] = f"{MASK}@"
+                self._note_value(password)
+            else:  # It is a token, or only the name of a user.
+                self._add(user)
+        for match in _QUERY_PARAMETER.finditer(message):
+            if is_credential_parameter(match[2]):
+                found[match[0][1:]] = f"{match[2]}={MASK}"
+                self._note_value(match[0].removeprefix(match[1]))
+        for match in _HEADER_TEXT.finditer(message):
+            self._note_value(match[0].removeprefix(match[1]))
+        for match in _REJECTED_HEADER.finditer(message):
+            found[match[0]] = mask_text(match[0])
+        for match in _PYDANTIC_INPUT.finditer(message) if "input_value=" in message else ():
+            found[match[0]] = self._mask_input(match)
+        plain = unquote(message)
+        found |= {secret: MASK for secret in self.secrets if secret in message or secret in plain}
+        for text, masked in found.items():
+            if text != masked and len(self.in_messages) < _SECRETS_MAX:
+                self.in_messages[text] = masked
+
+    def _note_value(self, value: str) -> None:
+        for form in (value, unquote(value)):
+            self._add(form, _SECRET_CHARACTERS_MIN)
+            if len(self.parameters) < _SECRETS_MAX:
+                self.parameters.add(form)
+
+    def mask_as_messages(self, text: str) -> str:
+        """Return the text without what the messages have lost. Other credentials stay."""
+        for part in sorted(self.in_messages, key=len, reverse=True):
+            text = text.replace(part, self.in_messages[part])
+        return text
 
     def remember(self, value: Any) -> None:
         """Note a credential that was left out, so that `mask` removes it from other texts."""

@@ -91,8 +91,12 @@ def encode_caught(error: Exception) -> bytes:
 
 def _encode_exactly(error: BaseException, *, has_frames: bool) -> bytes:
     redactor = Redactor()
-    recorded = _ExactRecorder(redactor, has_frames).record(error)
-    if redactor.secrets:  # They may also occur in texts that the first pass had written.
+    recorded = (recorder := _ExactRecorder(redactor, has_frames)).record(error)
+    if write_level() >= FormatLevel.MASKED_ATTRIBUTES:
+        for message in recorder.messages:
+            redactor.note_message(message)
+    # They may also occur in texts that the first pass had written.
+    if redactor.secrets or redactor.in_messages:
         recorded = _ExactRecorder(redactor, has_frames).record(error)
     return write(recorded)
 
@@ -146,6 +150,8 @@ class _ExactRecorder:
         self._queue: list[tuple[BaseException, int, int]] = []
         """Each exception, with how many references and how many causes lead to it."""
         self._depth = self._chain = 0
+        self.messages: list[str] = []
+        """Those of the recorded exceptions, before they were masked."""
 
     def record(self, error: BaseException) -> ExceptionRecord:
         """Return the form of `error`."""
@@ -175,10 +181,11 @@ class _ExactRecorder:
     def _node(self, exc: BaseException) -> ExceptionRecord:
         cls, values = class_of(exc), self._values
         notes, old_traceback, old_text = _notes_of(exc)
-        bases = recorded_bases(cls)
+        bases, message = recorded_bases(cls), old_text or text_of(exc)
+        self.messages.append(message)
         node = ExceptionRecord(
             type=name_of_class(cls),
-            text=values.text(old_text or text_of(exc)),
+            text=values.text(message),
             number=self._numbers[id(exc)],
             bases=_bases_of(cls) if bases is None else bases,
             suppress=exc.__suppress_context__,
@@ -223,7 +230,8 @@ class _ExactRecorder:
         adjust_state(exc, state)
         is_library = is_library_class(type(exc))
         for name, item in list(state.items())[:_ITEMS_MAX]:
-            # Workflow code uses the application's own attributes, so they must not change.
+            # Workflow code uses the application's own attributes, so they lose only what the
+            # messages do.
             values.masks_strings = is_library or name in _MESSAGE_ATTRIBUTES
             node.state[name] = values.value(item, name)
         values.masks_strings = True

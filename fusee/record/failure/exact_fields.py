@@ -2,7 +2,8 @@
 
 Such fields are JSON in a note, where reports find them and where credentials are masked. Workflow
 code needs them as they were, like the attributes of an application's exception in Python. If the
-mask changes them, an attribute therefore has a second copy, which no report shows.
+mask changes them, an attribute therefore has a second copy, which no report shows. That copy
+loses only the credentials that are masked in the error's message.
 """
 
 from __future__ import annotations

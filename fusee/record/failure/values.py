@@ -29,7 +29,7 @@ from fusee.record.codec.converters import converter_for
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
-from fusee.record.failure.credentials import MASK, Redactor, is_credential
+from fusee.record.failure.credentials import MASK, Redactor, is_credential, is_credential_parameter
 from fusee.record.failure.libraries import LibraryValue, inspect_object, is_lazy_text
 from fusee.record.failure.new_fields import new_defaults, warn_of_rename
 from fusee.record.failure.recorded import (
@@ -109,7 +109,7 @@ class ValueWriter:
         self._too_large: dict[int, Any] = {}
         self._snapshot_depth = 0
         self.masks_strings = True
-        """If False, strings and bytes are masked only inside snapshots and headers."""
+        """If False, strings and bytes outside snapshots and headers lose only what messages do."""
 
     @property
     def is_full(self) -> bool:
@@ -117,12 +117,16 @@ class ValueWriter:
         return self._spent > _HARD_BYTES_MAX
 
     def text(self, text: str, limit: int = ERROR_TEXT_BYTES_MAX, *, mask: bool = True) -> str:
-        """Return a text, cut to the room that is left. With `mask`, credentials are replaced."""
+        """Return a text, cut to the room that is left. With `mask`, it keeps no credential."""
         if self._spent > _SOFT_BYTES_MAX:
             limit = min(limit, _SHORT_TEXT_BYTES)
-        text = cut(self._redactor.mask(text) if mask else text, limit)
+        text = cut(self._masked(text, mask), limit)
         self._spent += len(write(text))
         return text
+
+    def _masked(self, text: str, masks_all: bool) -> str:
+        text = self._redactor.mask_as_messages(text) if self._redactor.in_messages else text
+        return self._redactor.mask(text) if masks_all else text
 
     def value(self, value: Any, name: str = "", *, redact: bool = False) -> Any:
         """Return the form of an argument or attribute, or a placeholder if it cannot be recorded.
@@ -163,6 +167,9 @@ class ValueWriter:
     def _member(self, name: Any, value: Any, redact: bool) -> Any:
         """Write a value whose name may say that it holds headers, cookies or a URL's authority."""
         if type(name) is str:
+            is_parameter = type(value) is str and value in self._redactor.parameters
+            if is_parameter and is_credential_parameter(name):
+                return MASK
             name = name.lower()
             if name.endswith("cookies") and type(value) is dict:
                 self._redactor.remember(value)
@@ -238,8 +245,7 @@ class ValueWriter:
         limit = ERROR_TEXT_BYTES_MAX if self._spent <= _SOFT_BYTES_MAX else _SHORT_TEXT_BYTES
         # Mask beyond the limit, so that cutting does not leave half of a credential.
         text = data[: 2 * limit].decode("latin-1")
-        if mask:
-            text = self._redactor.mask(text)
+        text = self._masked(text, mask)
         if len(data) > limit:
             note = f" ... (cut: it had {len(data)} bytes)"
             text = text[: limit - len(note)] + note
