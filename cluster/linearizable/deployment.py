@@ -134,6 +134,7 @@ class Deployment:
             command = ["run", "cluster.linearizable.app:WORKFLOWS"]
             settings["API"] = join_address(*place.web)
             settings["WEB_TOKEN_FILE"] = self.directory / "tokens"
+        settings["DIAGNOSTICS"] = "volatile-directory=warn"  # A small tmpfs is its disk.
         variables = {f"FUSEE_{name}": str(value) for name, value in settings.items()}
         variables[URL_VARIABLE] = payments_url
         log = self.directory / f"{place.name}.log"

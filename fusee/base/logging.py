@@ -90,15 +90,18 @@ class _SafeLogger(_Adapter):
         subject: object = "",
         error: type[Exception] = ConfigError,
         policy: Policy | None = None,
+        is_strict: bool = False,
     ) -> None:
         """Report a diagnostic about an opening or a call, and raise `error` if it is an error.
 
-        `policy` is that of an engine that is not open yet.
+        `policy` is that of an engine that is not open yet. `is_strict` is that of the finding.
         """
-        finding = Finding(code, text, subject, args=args, logger=self.logger.name)
+        finding = Finding(
+            code, text, subject, args=args, logger=self.logger.name, is_strict=is_strict
+        )
         tracker = _newest() if policy is None else PROCESS
         emit(tracker.note(finding, policy))
-        if (policy or tracker.policy).stops(code):
+        if (policy or tracker.policy).stops(code, is_strict=is_strict):
             raise error(stop_text(finding))
 
 

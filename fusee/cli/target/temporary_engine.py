@@ -33,7 +33,8 @@ def temporary_engine(directory: Path, cipher: Cipher | None) -> Engine:
     return Engine(
         functools.partial(open_directory_backend, directory, keeps_level=True),
         Registry(()),
-        EngineConfig(defer_encryption=True),  # A command never turns encryption on.
+        # A command never turns encryption on, and the application has chosen the directory's place.
+        EngineConfig(defer_encryption=True, diagnostics={"volatile-directory": "warn"}),
         has_admin=False,
         cipher=cipher,
     )

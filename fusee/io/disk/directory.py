@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from fusee.base.errors import DirectoryLocked, DirectoryRefused, ForkedEngine
 from fusee.base.logging import logger
-from fusee.io.disk.file_systems import durability_warning, refusal_reason
+from fusee.io.disk.file_systems import durability_warning, is_memory, refusal_reason
 from fusee.io.disk.mounts import Mount, find_mount
 from fusee.io.disk.write_methods import sync_file
 from fusee.io.host import fork
@@ -69,16 +69,17 @@ class Directory:
         self.withheld_because = ""
 
     @classmethod
-    def acquire(cls, path: Path | str) -> Directory:
+    def acquire(cls, path: Path | str, *, is_for_engine: bool = False) -> Directory:
         """Create the directory if it does not exist, and lock it.
 
+        A command may write a copy to memory, but an engine must not acknowledge work there.
         Raises `DirectoryRefused` or `DirectoryLocked`.
         """
         path = Path(path).absolute()
         check_platform(path)
         try:
             make_directory(path)
-            check_file_system(path, find_mount(path))
+            check_file_system(path, find_mount(path), is_for_engine=is_for_engine)
             fds = _open(path, os.O_RDWR | os.O_CREAT)
         except (OSError, ValueError) as error:
             raise _refusal(path, error) from error
@@ -179,12 +180,29 @@ def make_directory(path: Path) -> None:
         raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(path))
 
 
-def check_file_system(path: Path, mount: Mount) -> None:
-    """Refuse a network file system, and warn of any other that may lose acknowledged work."""
+def check_file_system(path: Path, mount: Mount, *, is_for_engine: bool = False) -> None:
+    """Refuse a network file system, and warn of any other that may lose acknowledged work.
+
+    For an engine, memory is an error, except below the temporary directory, where tests run.
+    """
     if reason := refusal_reason(mount):
         raise DirectoryRefused(f"{path} {reason}")
     if warning := durability_warning(mount):
-        LOGGER.diagnose_or_refuse("volatile-directory", "%s %s", path, warning)
+        is_strict = is_for_engine and is_memory(mount) and not _is_temporary(path)
+        LOGGER.diagnose_or_refuse(
+            "volatile-directory",
+            "%s %s",
+            path,
+            warning,
+            error=DirectoryRefused,
+            is_strict=is_strict,
+        )
+
+
+def _is_temporary(path: Path) -> bool:
+    # Not `tempfile.gettempdir`, which falls back to the working directory.
+    places = {"/tmp", os.environ.get("TMPDIR") or "/tmp"}
+    return any(path.resolve().is_relative_to(os.path.realpath(place)) for place in places)
 
 
 def _check_files(path: Path) -> None:

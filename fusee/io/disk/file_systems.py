@@ -1,8 +1,8 @@
 """Decide from a mount's type and options whether it keeps what the engine has flushed.
 
 A flush succeeds on every one of these mounts, so no measurement can find the problem. An engine
-refuses the classic network file systems. It only warns of the others, which are reasonable
-places for tests or may be configured to be safe.
+refuses the classic network file systems, and memory outside the temporary directory. It only warns
+of the others, which are reasonable places for tests or may be configured to be safe.
 """
 
 from __future__ import annotations

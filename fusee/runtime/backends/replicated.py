@@ -114,7 +114,7 @@ async def open_replicated_backend(
     tls = opening.tls = cluster.tls()
     if tls is not None and (mismatch := certificate_mismatch(cluster, tls)):
         LOGGER.diagnose_or_refuse("certificate-mismatch", "%s", mismatch)
-    directory = Directory.acquire(path)
+    directory = Directory.acquire(path, is_for_engine=True)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
     thread: NodeThread | None = None

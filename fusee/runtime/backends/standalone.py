@@ -315,7 +315,7 @@ async def open_directory_backend(
     `DirectoryLocked`, `DirectoryRefused` or `AcknowledgedDataLost`. Everything is released after an
     error or a cancellation.
     """
-    directory = Directory.acquire(path)
+    directory = Directory.acquire(path, is_for_engine=True)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
     backend: StandaloneBackend | None = None
