@@ -83,7 +83,7 @@ type StartOptions struct {
 	RequestID    string        // A start with the ID and RequestID of an earlier one returns that run.
 	Version      string        // The default is the newest.
 	OnConflict   OnConflict    // If the ID has an open run. The default is to fail.
-	Reuse        Reuse         // If its last run has ended. By default, one that completed forbids another.
+	Reuse        Reuse         // If its last run has ended. By default, one that completed or had effects forbids another.
 	Delay        time.Duration // The code begins after this time.
 	Timeout      time.Duration // The run is cancelled after this time, and ends as timed out.
 	TimeoutGrace time.Duration // How long it may then clean up. The default is 30 seconds.

@@ -84,7 +84,7 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
     def _is_configured(self) -> bool:
         return bool(self.delay_us or self.timeout_us or self.memo or self.debounce_us)
 
-    def check_policy(self, on_conflict: str, reuse: str) -> None:
+    def check_policy(self, on_conflict: str, reuse: str | None) -> None:
         """Raise `ValueError` if the start is debounced, and has a policy that contradicts that."""
         if self.debounce_us and (on_conflict != "fail" or reuse == "reject"):
             raise ValueError(

@@ -75,10 +75,10 @@ class StartView:
                 `AlreadyRunning`, "use_existing" returns that run, and "terminate_existing"
                 terminates it and starts a new one.
             reuse: What to do if the last run of the ID has ended, whatever `on_conflict` says.
-                "allow_failed_only" (the default) starts a new run unless that one completed. The
-                new run calls every step again, with new idempotency keys. "reject" raises
-                `AlreadyFinished` instead: use it for work that must not happen twice, such as a
-                payment. "allow" always starts a new run.
+                A new run calls every step again, with new idempotency keys. So by default a start
+                raises `AlreadyFinished`, unless that run ended without completing and before any
+                operation with effects. "allow_failed_only" starts a new run unless that one
+                completed, "allow" always starts one, and "reject" never does.
             version: The version of the workflow to start. The default is the version of the
                 definition that is passed to `start`.
             request_id: Makes the start safe to retry: starts with the same workflow ID and request

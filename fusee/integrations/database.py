@@ -181,10 +181,11 @@ class BaseDatabase(StartView):
             workflow.signature.check(args, kwargs),
             request_id,
             options.policy.on_conflict,
-            options.policy.reuse,
+            options.policy.reuse or "allow_failed_only",
             options.attributes,
             workflow.retention_s,
             options=sent,
+            is_reuse_given=options.policy.reuse is not None,
         )
         check_debounce(request)
         return request

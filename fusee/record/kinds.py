@@ -1224,6 +1224,9 @@ SCHEDULED_AWAITED = 64
 SCHEDULED_UNCHECKED = 128
 """Flag of a step or a child: the code that gets the input has not accepted it at the call (J-27).
 From format level 8 on."""
+SCHEDULED_REUSE_GIVEN = 256
+"""Flag of a child: the code has named "allow_failed_only". In a run of format level 9 or later,
+that value otherwise stands for no `reuse` (ID-3)."""
 _UNCHECKED = b" "
 
 

@@ -110,7 +110,7 @@ TEXTS = {
     "request_id": "A start with the ID and the request ID of an earlier one returns that run.",
     "retention": "How long the engine keeps a run after its end.",
     "retry": "Repeats a failed attempt.",
-    "reuse": "What happens if the ID's last run has ended. By default, a completed one is final.",
+    "reuse": "What happens if the ID's last run has ended. By default, its effects are final.",
     "search": "Search attributes: strings, numbers, booleans, `Instant`s or lists of strings.",
     "skip": "The times to leave out.",
     "starts": "The earliest time.",

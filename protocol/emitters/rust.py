@@ -136,7 +136,7 @@ _OPTION_DOCS = {
     "repeat_effects": "Confirms that steps with effects may run again.",
     "retention": "Sets how long a run is kept after its end. `None` keeps it for ever.",
     "retry": "Sets the retry policy. Without one, the function has one attempt.",
-    "reuse": "Says what happens if the last run of the ID has ended.",
+    "reuse": "Says what happens if the ID's last run has ended. By default, its effects are final.",
     "search": "Adds a search attribute.",
     "skip": "Adds times to leave out.",
     "slots": "Sets how many functions run at a time.",

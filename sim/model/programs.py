@@ -40,7 +40,7 @@ GENERATIONS_MAX: Final = 3
 """How deeply the programs of children and successors are nested."""
 POLICIES: Final = (
     ("fail", "allow_failed_only"), ("fail", "allow"), ("fail", "allow"), ("fail", "reject"),
-    ("use_existing", "allow"), ("terminate_existing", "allow"),
+    ("use_existing", "allow"), ("terminate_existing", "allow"), ("fail", None), ("fail", None),
 )  # fmt: skip
 """Pairs of `on_conflict` and `reuse`."""
 

@@ -88,7 +88,10 @@ export interface RunOptions {
   version?: string;
   /** What happens if a run of the ID is open. The default is `"fail"`. */
   onConflict?: "fail" | "use_existing" | "terminate_existing";
-  /** What happens if the last run of the ID has ended. The default is `"allow_failed_only"`. */
+  /**
+   * What happens if the last run of the ID has ended. By default, one that has completed or has had
+   * effects forbids another.
+   */
   reuse?: "allow" | "allow_failed_only" | "reject";
   delay?: Duration;
   timeout?: Duration;

@@ -47,14 +47,6 @@ ENTRIES = (
         is_strict=True,
     ),
     Diagnostic(
-        "start-repeats-work",
-        "A start has begun a new run for an ID whose last run did not complete. The new run"
-        " repeats that run's steps under new idempotency keys.",
-        "To go on where the earlier run stopped, retry it instead. To forbid the start, set the"
-        " option `reuse`.",
-        stops="call",
-    ),
-    Diagnostic(
         "unchecked-queue",
         "No engine has reported its queues yet, so a start in a queue is accepted without a check"
         " of its name.",

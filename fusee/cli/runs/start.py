@@ -37,9 +37,8 @@ if TYPE_CHECKING:
 @click.option(
     "--reuse",
     type=click.Choice(get_args(Reuse)),
-    default="allow_failed_only",
-    show_default=True,
-    help="Whether to start a new run if the ID has a finished one.",
+    help="Whether to start a new run if the ID has a finished one. [default: only if that run"
+    " did not complete, and had no effects]",
 )
 @click.option(
     "--request-id",
@@ -57,7 +56,7 @@ def start(
     workflow_id: str,
     arguments: str | None,
     on_conflict: OnConflict,
-    reuse: Reuse,
+    reuse: Reuse | None,
     request_id: str | None,
     options: RunOptions | None,
     target: Target,
@@ -83,9 +82,10 @@ def start(
         payload_of(arguments),
         hash128(unique.encode()),
         on_conflict,
-        reuse,
+        reuse or "allow_failed_only",
         options=options,
         is_id_given=bool(request_id),
+        is_reuse_given=reuse is not None,
     )
     if options is not None:  # An engine of an earlier release would ignore them.
         info = target.info(no_engine=no_engine)

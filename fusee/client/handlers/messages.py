@@ -77,7 +77,10 @@ async def _check_nan(local: LocalDispatcher, request: Message) -> None:
 
 async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> StartReply:
     """Start a run or find an existing one, and deliver the start's message if it has one."""
-    workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
+    workflow_id, reuse = request.workflow_id, request.reuse
+    # This has no function call, because every start makes it.
+    is_default = reuse == "allow_failed_only" and not request.is_reuse_given
+    policy = StartPolicy(request.on_conflict, None if is_default else reuse)
     assert request.retention_s is not None, "the engine that has the workflow has set it"
     if request.workflow == SCHEDULE_WORKFLOW and request.message is None:
         raise UnknownWorkflow(
@@ -123,7 +126,7 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
             start.start, local.core, workflow_id, started, policy, following
         )
     else:
-        send = partial(_start_with_message, local, request, started, request.message)
+        send = partial(_start_with_message, local, request, started, policy, request.message)
         admitted = await _send_signal(local, workflow_id, send, may_start=True)
     # Not earlier: a worker executes the request again after a look-up has missed its cache.
     if len(started.input) > PAYLOAD_BYTES_WARN:
@@ -132,8 +135,6 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
             "large-payload",
             large_payload(f"the input of {workflow_id!r}", len(started.input)),
         )
-    if admitted.warning:
-        _report(local, "start-repeats-work", admitted.warning)
     # A schedule has no input, which a command and an engine encode differently.
     if admitted.difference and request.workflow != SCHEDULE_WORKFLOW:
         text = (
@@ -173,13 +174,16 @@ async def _debounce(
 
 
 def _start_with_message(
-    local: LocalDispatcher, request: requests.StartRequest, started: Started, message: StartMessage
+    local: LocalDispatcher,
+    request: requests.StartRequest,
+    started: Started,
+    policy: StartPolicy,
+    message: StartMessage,
 ) -> start.StartAdmission:
     started = replace(started, at_us=local.core.log.now_us())  # The call may have waited.
     if JS_MARK in message.payload:
         message = replace(message, payload=for_python(message.payload))
     following = () if request.options is None else request.options.records(started.at_us)
-    policy = StartPolicy(request.on_conflict, request.reuse)
     from fusee.engine.commands.with_start import start_with_message  # A late import (LI-1).
 
     return start_with_message(local.core, request.workflow_id, started, policy, following, message)

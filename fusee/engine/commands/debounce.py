@@ -63,8 +63,7 @@ def debounce(
     run = core.table.latest_open(workflow_id)
     if run is None:
         # Running again is the purpose of a debounced start.
-        policy = StartPolicy(reuse="allow", warns_of_repeats=False)
-        return start(core, workflow_id, started, policy, following)
+        return start(core, workflow_id, started, StartPolicy(reuse="allow"), following)
     # The time comes last, because a worker's time may advance when it reads the run (WK-6).
     state, now_us = state_of(run), core.log.now_us()
     _check(core, run, state, started)

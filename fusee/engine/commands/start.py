@@ -1,10 +1,12 @@
 """Start runs. The policy for an ID that is or was in use applies before anything is appended.
 
-    state of the ID   on_conflict (running)              reuse (finished)
-    never used        start                              start
-    running           fail | use_existing | terminate_existing
-    completed                                            allow_failed_only: refuse | allow | reject
-    failed and so on                                     allow_failed_only: start  | allow | reject
+    state of the ID                  what a start does
+    never used                       starts
+    running                          on_conflict: fail | use_existing | terminate_existing
+                                     reuse:  none    allow_failed_only  allow   reject
+    completed                                refuse  refuse             start   refuse
+    failed and so on, after effects          refuse  start              start   refuse
+    failed and so on, before any             start   start              start   refuse
 
 Every start has a request ID, which is checked before the policy. A repeated request finds the run
 that it started, so it neither starts a second run nor conflicts with itself (ID-2). This holds
@@ -13,34 +15,23 @@ after a failover (K-1) and after the log has been truncated (K-3).
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.diagnostics.entry import Finding
-from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, NotPrimary, StorageFull, UnknownQueue
 from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
+from fusee.engine.commands.reuse import check_reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.reserved_ids import check_start
-from fusee.engine.runs.run_state import FinishedRun, newest_records
-from fusee.journal.texts import operation_text
+from fusee.engine.runs.run_state import FinishedRun
 from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.group import STARTS
-from fusee.record.kinds import (
-    OP_TRAITS,
-    SCHEDULED_READ_ONLY,
-    Configured,
-    Queued,
-    Scheduled,
-    Started,
-    Status,
-)
+from fusee.record.kinds import Configured, Queued, Started
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
@@ -53,19 +44,12 @@ if TYPE_CHECKING:
     from fusee.engine.turns.turn_split import Part
     from fusee.record.kinds import AnyRecord
 
-_NAMES_MAX = 5
-"""How many operations a warning names."""
-_SEARCHED_RECORDS_MAX = 1_000
-"""It searches only this many of the last records, since a long journal would block the loop."""
-
 
 class StartPolicy(msgspec.Struct, frozen=True):
     """What happens when the ID is in use, or was."""
 
     on_conflict: OnConflict = "fail"
-    reuse: Reuse = "allow_failed_only"
-    warns_of_repeats: bool = True
-    """Whether a new run after one that did not complete is a diagnostic."""
+    reuse: Reuse | None = None
 
 
 class StartAdmission(msgspec.Struct):
@@ -75,8 +59,6 @@ class StartAdmission(msgspec.Struct):
     ticket: Ticket
     started_by_me: bool
     difference: Difference = Difference.NONE
-    warning: str = ""
-    """A warning to log if the new run may repeat the effects of an earlier one."""
     is_next: bool = False
     """A debounced start has asked for the run that follows `run` and its chain."""
 
@@ -117,34 +99,8 @@ def start(
         return _begin(core, workflow_id, started, following, along)
     if not isinstance(before, FinishedRun) and before.is_open:
         return _conflict(core, before, started, policy, following, along)
-    status = before.closed_status
-    assert status is not None, "a closed run has a final status"
-    if policy.reuse == "allow" or (
-        policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
-    ):
-        may_repeat = status is not Status.COMPLETED and policy.warns_of_repeats
-        ordinal = core.table.last_ordinal(workflow_id) + 1 if may_repeat else 0
-        warning = _repeat_warning(before, status, ordinal) if may_repeat else ""
-        # The refusal of a child would reach workflow code, so there the error is only logged.
-        if warning and started.parent is None and core.policy.stops("start-repeats-work"):
-            finding = Finding("start-repeats-work", warning, logger="fusee")
-            core.say([finding])
-            raise CommandRefusal(
-                AlreadyFinished(stop_text(finding), before), ticket_of(core, before)
-            )
-        admitted = _begin(core, workflow_id, started, following, along)
-        admitted.warning = warning
-        return admitted
-    how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
-    option = worded("engine.options(reuse='allow')", "the option reuse set to 'allow'")
-    raise CommandRefusal(
-        AlreadyFinished(
-            f"{how} and reuse={policy.reuse!r} forbids another; choose another ID, or start "
-            f"with {option}",
-            before,
-        ),
-        ticket_of(core, before),
-    )
+    check_reuse(core, before, policy.reuse)
+    return _begin(core, workflow_id, started, following, along)
 
 
 def _check_fleet(core: Core, fleets: FleetView, workflow_id: str, started: Started) -> None:
@@ -175,40 +131,6 @@ def _with_last_input(run: RunState) -> Started:
     if first is not None and {Configured, Queued}.isdisjoint(map(type, first)):
         return run.facts()  # It has begun at once, so its journal need not be read.
     return state_of(run).replaced(run.facts())
-
-
-def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int) -> str:
-    """Return a warning if a run that did not complete may have had effects, else ""."""
-    try:
-        records = list(islice(newest_records(before), _SEARCHED_RECORDS_MAX))
-    except msgspec.MsgspecError, UnicodeDecodeError:  # A damaged journal must not stop a start.
-        records = []
-    is_whole = 0 < len(records) < _SEARCHED_RECORDS_MAX
-    names = dict.fromkeys(
-        operation_text(record.op, record.name)
-        for record in reversed(records)
-        if isinstance(record, Scheduled) and _has_effects(record)
-    )
-    if names:
-        shown = ", ".join(islice(names, _NAMES_MAX))
-        more = len(names) - _NAMES_MAX
-        effects = f"after calling {shown}" + (f" and {more} more" if more > 0 else "")
-        effects += "" if is_whole else ", and possibly others"
-    elif not is_whole or before.continues is not None:
-        effects = "and may have had effects"
-    else:
-        return ""
-    advice = worded("use engine.options(reuse='reject')", "set its option reuse to 'reject'")
-    return (
-        f"run {before.workflow_id}/{ordinal} starts from the beginning. The previous run,"
-        f" {before.workflow_id}/{before.ordinal}, ended as {status.name.lower()} {effects}. The new"
-        " run has new idempotency keys, so those effects may happen twice; to refuse such a start,"
-        f" {advice}"
-    )
-
-
-def _has_effects(record: Scheduled) -> bool:
-    return OP_TRAITS[record.op].has_effects and not record.flags & SCHEDULED_READ_ONLY
 
 
 def _conflict(

@@ -28,6 +28,8 @@ class StartChild(Message, frozen=True, tag="start"):
     trace_context: dict[str, str]
     ancestor_slots: tuple[tuple[str, int], ...] = ()
     headers: bytes = b""
+    has_default_reuse: bool = False
+    """The code has given no `reuse`, so that of `call` does not count. From format level 9 on."""
 
 
 class SendSignal(Message, frozen=True, tag="signal"):

@@ -264,7 +264,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     if call.debounce_us:
         return _debounce(core, workflow_id, message, replace(started, parent=None), options)
     receipt = Receipt(ordinal=core.table.last_ordinal(workflow_id) + 1, is_own=True)
-    policy = StartPolicy(call.on_conflict, call.reuse)
+    policy = StartPolicy(call.on_conflict, None if message.has_default_reuse else call.reuse)
     admitted = start(core, workflow_id, started, policy, options, delivery.parts(receipt))
     child = admitted.run
     if child.ordinal != receipt.ordinal:
@@ -272,8 +272,6 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     assert isinstance(child, RunState), "a new run is in memory"
     child.links = Links(child.ordinal)
     delivery.on_appended()
-    if admitted.warning:
-        core.diagnose("start-repeats-work", admitted.warning, child)
     return receipt
 
 

@@ -31,6 +31,7 @@ from fusee.engine.outbox.results import arrived, end_link, note_recorded, refusa
 from fusee.engine.runs.control import state_of
 from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import (
+    SCHEDULED_REUSE_GIVEN,
     ChildScheduled,
     ChildStarted,
     ClosePolicy,
@@ -174,7 +175,12 @@ def message_for(
             memo, given = split_child_headers(call.memo)
             if given:
                 call, headers = replace(call, memo=memo), given
-        return StartChild(parent, call, started.trace_context, slots, headers)
+        has_default_reuse = (
+            call.reuse == "allow_failed_only"
+            and not call.flags & SCHEDULED_REUSE_GIVEN
+            and started.format_level >= FormatLevel.RESTARTED_CHILDREN
+        )
+        return StartChild(parent, call, started.trace_context, slots, headers, has_default_reuse)
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL
     if call.child in links.refusals and not is_stop:

@@ -21,6 +21,7 @@ from fusee.record.attributes import Attributes, changed
 from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import (
     RETENTION_S,
+    SCHEDULED_REUSE_GIVEN,
     ChildScheduled,
     ClosePolicy,
     MessageScheduled,
@@ -61,7 +62,7 @@ class ChildOptions(msgspec.Struct, frozen=True):
 
     close_policy: ClosePolicyName = "terminate"
     on_conflict: OnConflict = "fail"
-    reuse: Reuse = "allow_failed_only"
+    reuse: Reuse | None = None
     version: str | None = None
     attributes: Attributes = {}
     on_cancel: OnCancel = "wait"
@@ -365,6 +366,8 @@ def record_child[C: "Child[Any]"](
         if registered is None and version:
             remote_s = services.remote_versions.retention_s(workflow_name, version)
             retention_s = retention_s if remote_s is None else remote_s
+        is_new_run = activation.format_level >= FormatLevel.RESTARTED_CHILDREN
+        is_reuse_given = is_new_run and options.reuse == "allow_failed_only"
         machine.out.append(
             ChildScheduled(
                 position,
@@ -372,6 +375,7 @@ def record_child[C: "Child[Any]"](
                 name,
                 plain.at_us,
                 data,
+                flags=SCHEDULED_REUSE_GIVEN if is_reuse_given else 0,
                 target=workflow_id,
                 origin=machine.facts.ordinal,
                 workflow=workflow_name,
@@ -382,7 +386,7 @@ def record_child[C: "Child[Any]"](
                 retention_s=retention_s,
                 close_policy=_POLICIES[options.close_policy],
                 on_conflict=options.on_conflict,
-                reuse=options.reuse,
+                reuse=options.reuse or "allow_failed_only",
                 attributes=options.attributes,
                 start_us=times.start_us,
                 deadline_us=times.deadline_us,

@@ -90,7 +90,7 @@ impl<T> crate::operation::Child<T> {
         self.option("on_conflict", value)
     }
 
-    /// Says what happens if the last run of the ID has ended.
+    /// Says what happens if the ID's last run has ended. By default, its effects are final.
     pub fn reuse(self, value: Reuse) -> Self {
         self.option("reuse", value)
     }
@@ -297,7 +297,7 @@ impl<T> crate::client::Start<T> {
         self.option("on_conflict", value)
     }
 
-    /// Says what happens if the last run of the ID has ended. The default is `AllowFailedOnly`.
+    /// Says what happens if the ID's last run has ended. By default, its effects are final.
     pub fn reuse(self, value: Reuse) -> Self {
         self.option("reuse", value)
     }

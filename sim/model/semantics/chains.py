@@ -11,6 +11,8 @@ if TYPE_CHECKING:
 
 OPEN: Final = ("running", "continued")
 """The statuses at which a chain of runs is open. A successor starts as its predecessor ends."""
+DEFAULT_REUSE_LEVEL: Final = 9
+"""The child of a run below this format level treats no `reuse` as "allow_failed_only"."""
 ERRORS: Final = {
     "failed": "WorkflowFailed",
     "cancelled": "WorkflowCancelled",
@@ -49,13 +51,21 @@ def message_refusal(run: RunModel | None, index: int) -> str:
     return "" if run.is_open_at(index) else "WorkflowFinished"
 
 
-def start_refusal(before: str | None, options: dict[str, Any]) -> str:
-    """Return why a start creates no run, or "". `before` is the status of the ID's newest run."""
+def start_refusal(
+    before: RunModel | None, status: str, options: dict[str, Any], parent: RunModel | None = None
+) -> str:
+    """Return why a start creates no run, or "". `before` is the ID's newest run, in this status."""
     if before is None:
         return ""
-    if before in OPEN:
+    if status in OPEN:
         refusals = {"fail": "AlreadyRunning", "use_existing": "existing", "terminate_existing": ""}
         return refusals[options["on_conflict"]]
     reuse = options["reuse"]
-    is_allowed = reuse == "allow" or (reuse == "allow_failed_only" and before != "completed")
+    if reuse is None and parent is not None and parent.started.level < DEFAULT_REUSE_LEVEL:
+        reuse = "allow_failed_only"
+    if reuse is None:
+        has_effects = any(op.has_effects for op in before.operations.values())
+        is_allowed = status != "completed" and not has_effects and before.previous is None
+    else:
+        is_allowed = reuse == "allow" or (reuse == "allow_failed_only" and status != "completed")
     return "" if is_allowed else "AlreadyFinished"

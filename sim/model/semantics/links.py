@@ -97,6 +97,10 @@ class Links:
         calls = (op for _, op in self._of_kind("child") if op.link and op.link.is_new)
         return next((op for op in calls if self._child_of(op) is child), None)
 
+    def caller_of(self, op: Operation) -> RunModel:
+        """Return the run that has an operation."""
+        return next(run for run, one in self._operations if one is op)
+
     def is_cancelled_by_run(self, run: RunModel, event: Event) -> bool:
         """Return whether a cancellation that a run has sent explains an event."""
         return any(
@@ -181,7 +185,10 @@ class Links:
             return {"AlreadyRunning"}
         runs = self._by_id.get(op.details["id"], [])
         states = ((newest_at(runs, index), index) for index in self.window(op, event))
-        return {start_refusal(run and run.status_at(index), op.details) for run, index in states}
+        return {
+            start_refusal(run, run.status_at(index) if run else "", op.details, parent)
+            for run, index in states
+        }
 
     def _check_child_outcome(self, parent: RunModel, op: Operation, end: Finished) -> None:
         child = self._child_of(op)

@@ -150,7 +150,7 @@ class ReplyChecker:
         return newest_at(runs, index)
 
     def _start(self, request: Request, run: RunModel | None, index: int) -> Iterator[Result]:
-        refusal = start_refusal(run.status_at(index) if run else None, request.options)
+        refusal = start_refusal(run, run.status_at(index) if run else "", request.options)
         if run and refusal:
             yield Result([run.ordinal, False]) if refusal == "existing" else Result(error=refusal)
 

@@ -219,9 +219,10 @@ class SystemModel:
                 require(run.started.index in window, "the child and its receipt are apart")
             options = call.details
         require(run.started.first_program == options["program"], "the run has another input")
-        closed = self.by_id[run.workflow_id][run.ordinal - 2].closed if run.ordinal > 1 else None
-        status = closed and ("running" if closed.reason == "replaced" else closed.status)
-        refusal = start_refusal(status, options)
+        before = self.by_id[run.workflow_id][run.ordinal - 2] if run.ordinal > 1 else None
+        closed = before and before.closed
+        status = "running" if not closed or closed.reason == "replaced" else closed.status
+        refusal = start_refusal(before, status, options, call and self._links.caller_of(call))
         is_forgotten = self.may_be_deleted(run.workflow_id, run.started.index)
         is_free = not refusal or (is_forgotten and refusal == "AlreadyFinished")
         require(is_free, f"the ID policy says {refusal}")

@@ -155,7 +155,7 @@ async def test_a_later_start_of_the_parents_id_does_not_adopt_the_child():
     async with opened(tolerant, waiter) as world:
         parent, child = await with_ended_child(world)
         await parent.terminate()
-        stranger = await world.engine.start(tolerant, "p", None)
+        stranger = await world.engine.options(reuse="allow").start(tolerant, "p", None)
         await reopen(child)
 
         await stranger.terminate()

@@ -9,7 +9,6 @@ from uuid import uuid4
 import pytest
 
 from fusee import (
-    AlreadyFinished,
     ConfigError,
     Context,
     Engine,
@@ -17,7 +16,6 @@ from fusee import (
     RunNotFound,
     Signal,
     WorkflowCancelled,
-    WorkflowFailed,
     WorkflowTerminated,
     current_step,
     workflow,
@@ -283,19 +281,13 @@ async def test_strict_refuses_a_call_whose_value_would_be_dropped():
 
 @in_loop
 async def test_a_refused_start_records_nothing():
-    actions = {"large-payload": "error", "start-repeats-work": "error"}
+    actions = {"large-payload": "error"}
     async with Engine.open(":memory:", workflows=[cart], diagnostics=actions) as engine:
-        with pytest.raises(WorkflowFailed, match="declined"):
-            await engine.run(cart, "failed", "fail")
-
         with pytest.raises(ValueError, match="large-payload"):
             await engine.start(cart, "large", LARGE)
-        with pytest.raises(AlreadyFinished, match="start-repeats-work"):
-            await engine.start(cart, "failed", "tea")
 
         with pytest.raises(RunNotFound):
             await engine.get(cart, "large").describe()
-        assert (await engine.get(cart, "failed").describe()).ordinal == 1
 
 
 @pytest.mark.parametrize(("action", "levels"), [("ignore", []), ("warn", [logging.WARNING])])

@@ -43,7 +43,7 @@ async def three_conditions(ctx: Context) -> None:
 
 
 async def ended(world, flow, *args):
-    run = await world.engine.start(flow, "w", *args)
+    run = await world.engine.options(reuse="allow").start(flow, "w", *args)
     with suppress(fusee.WorkflowFailed):
         await world.finish(run.result())
     return run

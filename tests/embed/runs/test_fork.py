@@ -75,7 +75,8 @@ async def test_any_run_of_an_id_is_a_source_and_a_fork_is_retried_and_forked_wit
         run = await engine.start(checkout, "o")
         with pytest.raises(WorkflowFailed):
             await run.result()
-        await (await engine.start(checkout, "o")).reset(to=1, new_id="x", repeat_effects=True)
+        second = await engine.options(reuse="allow").start(checkout, "o")
+        await second.reset(to=1, new_id="x", repeat_effects=True)
         fork = await run.reset(to=2, new_id="f", repeat_effects=True)
         with pytest.raises(WorkflowFailed):
             await fork.result()

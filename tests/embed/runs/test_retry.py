@@ -251,7 +251,7 @@ async def test_only_the_newest_run_of_an_id_is_retried_and_only_if_it_has_failed
     async with opened(checkout) as world:
         first = await failed(world, checkout)
         bank.down = set()
-        second = await world.engine.start(checkout, "o")
+        second = await world.engine.options(reuse="allow").start(checkout, "o")
         await world.finish(second.result())
         tickets = len(world.log)
 

@@ -296,7 +296,7 @@ async def test_a_failed_run_has_a_later_run_while_its_successor_exists() -> None
         await fail(engine, "again", "saga")
         await fail(engine, "left", "saga")
 
-        await engine.run(job, "again", "done")
+        await engine.options(reuse="allow").run(job, "again", "done")
 
         assert list(await rows_of(engine, unhandled)) == ["left"]
         assert [row.has_later_run async for row in engine.runs("id = 'again'")] == [False, True]

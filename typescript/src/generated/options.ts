@@ -91,7 +91,7 @@ export interface StartOptions {
   version?: string;
   /** If the ID has an open run. */
   onConflict?: "fail" | "terminate_existing" | "use_existing";
-  /** If it has a finished run. */
+  /** If it has a finished run. Default: start only if that neither completed nor had effects. */
   reuse?: "allow" | "allow_failed_only" | "reject";
   delay?: string;
   timeout?: string;

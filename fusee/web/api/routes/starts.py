@@ -49,6 +49,9 @@ class Message(Input, frozen=True):
     value: Any = None
 
 
+_REUSE = "If it has a finished run. Default: start only if that neither completed nor had effects."
+
+
 class RunBody(QueueFields, frozen=True, kw_only=True):
     """A request to start a run of the workflow in the path."""
 
@@ -56,7 +59,7 @@ class RunBody(QueueFields, frozen=True, kw_only=True):
     input: Annotated[dict[str, Any], Meta(description="Its arguments, by name.")] | None = None
     version: Annotated[str, Meta(description="Default: the newest version.")] | None = None
     on_conflict: Annotated[OnConflict, Meta(description="If the ID has an open run.")] = "fail"
-    reuse: Annotated[Reuse, Meta(description="If it has a finished run.")] = "allow_failed_only"
+    reuse: Annotated[Reuse, Meta(description=_REUSE)] | None = None
     delay: Duration | None = None
     timeout: Duration | None = None
     timeout_grace: Duration | None = None
@@ -141,11 +144,12 @@ async def _start(
         payload_of(call.sent["input"]) if body.input else b"",
         hash128(call.key.encode()),
         body.on_conflict,
-        body.reuse,
+        body.reuse or "allow_failed_only",
         check_count(changed({}, collect(changes_of(body.search)))),
         trace_context=trace_context_of(call.headers),
         options=None if options.is_empty else options,
         is_id_given=not call.key.startswith(GENERATED_KEY_PREFIX),
+        is_reuse_given=body.reuse is not None,
     )
     if given := body.signal or body.update:
         name = check_name(given.name, what="message's name")

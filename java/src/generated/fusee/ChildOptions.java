@@ -37,7 +37,7 @@ public final class ChildOptions extends Options {
         return new ChildOptions(with("on_conflict", value));
     }
 
-    /** What happens if the ID's last run has ended. By default, a completed one is final. */
+    /** What happens if the ID's last run has ended. By default, its effects are final. */
     public ChildOptions withReuse(Reuse value) {
         return new ChildOptions(with("reuse", value));
     }

@@ -47,7 +47,7 @@ public final class StartOptions extends Options {
         return new StartOptions(with("on_conflict", value));
     }
 
-    /** What happens if the ID's last run has ended. By default, a completed one is final. */
+    /** What happens if the ID's last run has ended. By default, its effects are final. */
     public StartOptions withReuse(Reuse value) {
         return new StartOptions(with("reuse", value));
     }
