@@ -182,7 +182,7 @@ class AlreadyFinished(StartError):
     """A run with this ID has finished, and the reuse policy forbids another.
 
     Attributes:
-        run: The handle of the finished run.
+        run: The handle of the finished run. If that is deleted, its calls raise `RunNotFound`.
     """
 
     def __init__(self, message: str, run: Any = None) -> None:

@@ -42,6 +42,8 @@ def look_up(table: RunTable, asked: LookUp) -> IdState:
         return _NEVER_USED
     if asked.request_id is not None:
         run = table.of_request(workflow_id, asked.request_id)
+        if run is None:
+            return IdState(last, None, table.deleted_ordinal(workflow_id, asked.request_id))
     elif asked.ordinal_max is not None:
         run = table.newest_between(workflow_id, 1, min(asked.ordinal_max, last))
     else:

@@ -14,8 +14,8 @@ import msgspec
 
 from fusee.base.checksum import hash_of_id
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.projection.fold import request_tag
-from fusee.engine.projection.retention import GoneRow
+from fusee.engine.projection.fold import LONG_TAG, SHORT_TAG_SHIFT, request_tag
+from fusee.engine.projection.retention import RememberingRow, requests_of, shared_form
 from fusee.engine.runs.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
@@ -29,6 +29,7 @@ from fusee.store.rows import (
     end_of_gone_us,
     first_expiry_us,
     last_closed_us,
+    read_gone,
     read_journals,
     read_runs,
 )
@@ -72,13 +73,15 @@ LIMIT 1
 """Returns no row if both copies agree that an ID is new (RS-23). It costs half of `_ORDINALS`."""
 _ORDINALS = f"""
 SELECT {_twice("max(ordinal)")},
-    ordinal, (SELECT ordinal FROM gone INDEXED BY gone_twin WHERE id_hash = :hash), checksum
+    ordinal, (SELECT ordinal FROM gone INDEXED BY gone_twin WHERE id_hash = :hash), checksum,
+    hex(requests)
 FROM (SELECT 1) LEFT JOIN gone NOT INDEXED ON id_hash = :hash
 """
-_GONE_END = "SELECT ordinal, checksum, ended FROM gone WHERE id_hash = ?"
+_GONE_END = "SELECT ordinal, checksum, hex(requests), ended FROM gone WHERE id_hash = ?"
 _HAS = f"SELECT {_twice('number', 'ordinal = :value')}"
 _KEPT = f"SELECT {_twice('max(ordinal)', 'ordinal <= :value')}"
-_OF_REQUEST = f"SELECT {_twice('json_group_array(ordinal)', 'request = :value')}"
+_IS_REQUEST = f"request IN (:value, (:value - {LONG_TAG}) >> {SHORT_TAG_SHIFT})"
+_OF_REQUEST = f"SELECT {_twice('json_group_array(ordinal)', _IS_REQUEST)}"
 _DUE = """
 SELECT json_group_array(json_array(due_us, shard, id, ordinal)) FROM (
     SELECT due_us, shard, id, ordinal FROM runs
@@ -212,11 +215,11 @@ class Reader:
 
     def _last_of_used(self, workflow_id: str, id_hash: int) -> int:
         found = self._ask(_ORDINALS, {"id": workflow_id, "hash": id_hash})
-        newest, newest_twin, gone, gone_twin, checksum = found
+        newest, newest_twin, gone, gone_twin, checksum, requests = found
         if newest != newest_twin or gone != gone_twin:
             raise self._damaged_index(workflow_id)
         if gone is not None:
-            self._read(check_row, GoneRow(id_hash, gone), checksum)
+            self._read(check_row, shared_form(RememberingRow(id_hash, gone, requests)), checksum)
         return max(newest or 0, gone or 0)
 
     def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
@@ -224,9 +227,15 @@ class Reader:
         id_hash = hash_of_id(workflow_id)
         if (found := self._ask(_GONE_END, (id_hash,))) is None:
             return 0
-        gone, checksum, ended = found
-        self._read(check_row, GoneRow(id_hash, gone), checksum)
+        gone, checksum, requests, ended = found
+        self._read(check_row, shared_form(RememberingRow(id_hash, gone, requests)), checksum)
         return end_of_gone_us(ended, checksum) if ordinal <= gone and type(ended) is int else 0
+
+    def deleted_ordinal(self, workflow_id: str, request_id: bytes) -> int:
+        """Return the last deleted run that a request started, or 0 if none is remembered."""
+        id_hash = hash_of_id(workflow_id)
+        found = self._read(read_gone, self._connection, [id_hash]).get(id_hash)
+        return 0 if found is None else requests_of(found[0]).get(request_tag(request_id), 0)
 
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """Return the number of the ID's newest retained run up to `ordinal_max`, or 0."""

@@ -27,7 +27,7 @@ from fusee.engine.projection.fold import (
     no_pause,
     paced,
 )
-from fusee.engine.projection.retention import GoneRow
+from fusee.engine.projection.retention import GoneRow, RememberingRow, shared_form
 from fusee.store.compression import ChunkCompressor, join_chunks
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
@@ -56,7 +56,9 @@ _GROWN = RowPacker(
 _CHUNKS = RowPacker(
     "INSERT OR FAIL INTO chunks (number, start, data) {rows}", 3, (8, ROWS_AT_ONCE_MAX)
 )
-_GONE = RowPacker("INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum, ended) {rows}", 4)
+_GONE = RowPacker(
+    "INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum, ended, requests) {rows}", 5
+)
 _END_CHECK_BITS = 24
 
 _RUN = f"json_array({', '.join(f'runs.{name}' for name in RunRow.__struct_fields__)})"
@@ -88,13 +90,10 @@ _LAST_EXPIRY = (
     f"ORDER BY {_EXPIRY} DESC LIMIT 1"
 )
 _LAST_CLOSED = "SELECT max(closed_us) FROM runs WHERE closed_us > 0 AND closed_us <= ?"
-_READ_GONE = (
-    "SELECT json_group_array(json_array(json_array(id_hash, ordinal), checksum)) FROM gone "
-    "WHERE id_hash IN (SELECT value FROM json_each(?))"
-)
+_GONE_ROWS = "json_group_array(json_array(json_array(id_hash, ordinal, hex(requests)), checksum))"
+_READ_GONE = f"SELECT {_GONE_ROWS} FROM gone WHERE id_hash IN (SELECT value FROM json_each(?))"
 _READ_ALL_GONE = (
-    "SELECT json_group_array(json_array(json_array(id_hash, ordinal), checksum)) FROM "
-    "(SELECT * FROM gone WHERE id_hash > ? ORDER BY id_hash LIMIT ?)"
+    f"SELECT {_GONE_ROWS} FROM (SELECT * FROM gone WHERE id_hash > ? ORDER BY id_hash LIMIT ?)"
 )
 
 PAGE = "SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?"
@@ -107,7 +106,7 @@ _grown_of = attrgetter(*_GROWS)
 _encode_json = msgspec.json.Encoder().encode
 _decode_runs = msgspec.json.Decoder(list[tuple[RunRow, int]]).decode
 _decode_heads = msgspec.json.Decoder(list[tuple[RunRow, int, str]]).decode
-_decode_gone = msgspec.json.Decoder(list[tuple[GoneRow, int]]).decode
+_decode_gone = msgspec.json.Decoder(list[tuple[RememberingRow, int]]).decode
 
 
 def read_runs(
@@ -279,7 +278,7 @@ def read_gone(
     """Return the `gone` rows of these ID hashes, with their digests."""
     asked = _encode_json(list(id_hashes)).decode()
     found = connection.execute(_READ_GONE, (asked,)).fetchone()
-    return {row.id_hash: (row, digest) for row, digest in _checked(decoded(_decode_gone, found))}
+    return {row.id_hash: (row, digest) for row, digest in _checked_gone(found)}
 
 
 def read_all_gone(
@@ -287,7 +286,11 @@ def read_all_gone(
 ) -> list[tuple[GoneRow, int]]:
     """Return the `gone` rows with hashes above `after`, in order. Pass -1 to start."""
     found = connection.execute(_READ_ALL_GONE, (after, rows_max)).fetchone()
-    return _checked(decoded(_decode_gone, found))
+    return _checked_gone(found)
+
+
+def _checked_gone(found: tuple[str]) -> list[tuple[GoneRow, int]]:
+    return _checked((shared_form(row), checksum) for row, checksum in decoded(_decode_gone, found))
 
 
 def write_gone(
@@ -302,6 +305,7 @@ def write_gone(
         end_s = -(-ends_us.get((row.id_hash, row.ordinal), 0) // 1_000_000)
         checksum = checksum_of(digest)
         values += row.id_hash, row.ordinal, checksum, end_s and _checked_end(end_s, checksum)
+        values.append(bytearray.fromhex(row.requests if isinstance(row, RememberingRow) else ""))
     _GONE.execute(connection, values)
 
 

@@ -60,6 +60,9 @@ Replicas neither compare nor exchange it, so it needs no format level. An older 
 whole rows, which resets it.
 """
 
+GONE_REQUESTS = "requests BLOB NOT NULL DEFAULT x''"
+"""The column of `gone` with `RememberingRow.requests`. It is empty below format level 9."""
+
 TABLES = (
     f"""
 CREATE TABLE state (
@@ -100,7 +103,8 @@ CREATE TABLE gone (
     id_hash INTEGER PRIMARY KEY,
     ordinal INTEGER NOT NULL,
     checksum INTEGER NOT NULL,
-    {GONE_END}
+    {GONE_END},
+    {GONE_REQUESTS}
 ) {STRICT};
 CREATE INDEX runs_by_id ON runs (id, ordinal, request);
 CREATE INDEX runs_by_id_twin ON runs (id, ordinal, request);

@@ -22,7 +22,14 @@ from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
 from fusee.store import derived
 from fusee.store.database import Database
 from fusee.store.location import MemoryLocation
-from fusee.store.schema import APPLICATION_ID, GONE_END, ITEM_TABLES, SCHEMA_VERSION, TABLES
+from fusee.store.schema import (
+    APPLICATION_ID,
+    GONE_END,
+    GONE_REQUESTS,
+    ITEM_TABLES,
+    SCHEMA_VERSION,
+    TABLES,
+)
 from fusee.store.sqlite_version import check_schema_error
 
 if TYPE_CHECKING:
@@ -31,7 +38,7 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 FOUND_DAMAGED = "it was found damaged"
 _HAS_ITEM_TABLES = "SELECT 1 FROM sqlite_master WHERE name IN ('streams', 'item_pieces')"
-_HAS_GONE_END = "SELECT 1 FROM pragma_table_info('gone') WHERE name = 'ended'"
+_HAS_GONE_COLUMN = "SELECT 1 FROM pragma_table_info('gone') WHERE name = ?"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
 
 
@@ -140,8 +147,9 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
         state = _check(connection, group_id, base_op)
         if not connection.execute(_HAS_ITEM_TABLES).fetchall():
             connection.executescript(f"BEGIN IMMEDIATE; {ITEM_TABLES} COMMIT")
-        if not connection.execute(_HAS_GONE_END).fetchall():
-            connection.execute(f"ALTER TABLE gone ADD COLUMN {GONE_END}")
+        for column in (GONE_END, GONE_REQUESTS):
+            if not connection.execute(_HAS_GONE_COLUMN, column.split()[:1]).fetchall():
+                connection.execute(f"ALTER TABLE gone ADD COLUMN {column}")
         if not derived.is_current(connection, state.applied_op):
             _migrate(place, connection, state, base_op)
         return Database(connection, state, _file_op(connection))

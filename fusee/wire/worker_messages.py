@@ -407,6 +407,8 @@ class IdState(Message, frozen=True):
 
     last_ordinal: int
     run: RunData | None
+    deleted_ordinal: int = 0
+    """The deleted run of the `request_id` that was asked for (ID-5). From format level 9 on."""
 
 
 class LookUp(Message, frozen=True, tag="look_up"):

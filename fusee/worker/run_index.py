@@ -59,7 +59,7 @@ _NEWEST: _Question = None, None
 class _Answers:
     """What the server has said about one ID."""
 
-    __slots__ = ("error", "is_recent", "last_ordinal", "ordinals", "runs")
+    __slots__ = ("deleted", "error", "is_recent", "last_ordinal", "ordinals", "runs")
 
     def __init__(self) -> None:
         self.last_ordinal = 0
@@ -67,6 +67,8 @@ class _Answers:
         """The ordinal of the run that each question has found, or 0."""
         self.runs: dict[int, RunData | None] = {}
         """By ordinal; None for a run that is not kept."""
+        self.deleted: dict[bytes, int] = {}
+        """By request ID, the deleted run that the request has started."""
         self.error = ""
         self.is_recent = True
 
@@ -111,6 +113,11 @@ class RemoteIndex(NothingStored):
     def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
         """Return 0, because only the server knows it."""
         return 0
+
+    def deleted_ordinal(self, workflow_id: str, request_id: bytes) -> int:
+        """See `RunIndex.deleted_ordinal`."""
+        self._ordinal(workflow_id, (None, request_id))
+        return self._cache[workflow_id].deleted.get(request_id, 0)
 
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """See `RunIndex.kept_ordinal`."""
@@ -269,6 +276,8 @@ class RemoteIndex(NothingStored):
         ordinal_max, request_id = question
         if request_id is None:
             answers.runs[last if ordinal_max is None else min(ordinal_max, last)] = None
+        elif state.deleted_ordinal:
+            answers.deleted[request_id] = state.deleted_ordinal
         if run is not None:
             answers.runs[run.ordinal] = run
 

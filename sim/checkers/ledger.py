@@ -12,6 +12,8 @@ import json
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.format_levels import FormatLevel
+from fusee.engine.projection.retention import GONE_REQUESTS_MAX
 from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import Status
 from sim.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
@@ -94,12 +96,19 @@ class Ledger:
         run = f"{workflow_id}/{ordinal}"
         before = self.started.setdefault((workflow_id, request_id), ordinal)
         first = first_of(self.facts, f"{workflow_id}/{before}")
-        is_gone = f"{workflow_id}/{before}" in self.deletable  # Its request ID is deleted too.
-        if is_gone or (first in self.deletable and run in chain_of(self.facts, first)):
+        is_gone = f"{workflow_id}/{before}" in self.deletable
+        is_forgotten = is_gone and not self._is_remembered(workflow_id, before, ordinal)
+        if is_forgotten or (first in self.deletable and run in chain_of(self.facts, first)):
             # If a chain's first run was deleted, the reply names its newest run.
             self.started[workflow_id, request_id] = ordinal
         elif before != ordinal:
             self.blame(f"request {request_id} of {workflow_id} began run {before}, now {ordinal}")
+
+    def _is_remembered(self, workflow_id: str, deleted: int, ordinal: int) -> bool:
+        """Return whether an ID must know the request of a deleted run at a later one (ID-5)."""
+        started = self.facts.started.get(f"{workflow_id}/{deleted}")
+        is_new = started is not None and started.format_level >= FormatLevel.REMEMBERED_STARTS
+        return is_new and ordinal - deleted <= GONE_REQUESTS_MAX
 
     def on_deleted(self, run: str) -> None:
         """Check an acknowledged deletion."""

@@ -18,6 +18,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
 from fusee.engine.commands.control import has_request
+from fusee.engine.commands.reuse import check_not_repeated
 from fusee.engine.commands.signal import runs_open_since
 from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
 from fusee.engine.runs.control import state_of
@@ -64,6 +65,7 @@ def debounce(
     if run is None:
         # Running again is the purpose of a debounced start.
         return start(core, workflow_id, started, StartPolicy(reuse="allow"), following)
+    check_not_repeated(core, workflow_id, started.request_id)
     # The time comes last, because a worker's time may advance when it reads the run (WK-6).
     state, now_us = state_of(run), core.log.now_us()
     _check(core, run, state, started)

@@ -6,11 +6,12 @@ A new run has new idempotency keys, so no service can tell that it repeats the e
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from fusee.base.errors import AlreadyFinished
+from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.run_state import encoded_turns
@@ -24,6 +25,36 @@ if TYPE_CHECKING:
 
 SEARCHED_RECORDS_MAX = 1_000
 """A longer journal counts as one with effects, because reading all of it would block the loop."""
+_GONE = "it was deleted, or its retention was over"
+
+
+class DeletedRun(NamedTuple):
+    """Stands for a run in a refusal, if only its ordinal is left."""
+
+    ordinal: int
+
+
+def check_not_repeated(core: Core, workflow_id: str, request_id: bytes) -> None:
+    """Raise `CommandRefusal` if a request has started a run that is deleted (ID-5)."""
+    if core.log.format_level < FormatLevel.REMEMBERED_STARTS:
+        return
+    if ordinal := core.table.deleted_ordinal(workflow_id, request_id):
+        text = (
+            f"this request has started run {workflow_id}/{ordinal}, which has ended and is gone:"
+            f" {_GONE}. To do its work again, start with another request ID"
+        )
+        raise CommandRefusal(AlreadyFinished(text, DeletedRun(ordinal)), core.gate.committed)
+
+
+def check_reuse_of_deleted(core: Core, workflow_id: str, reuse: Reuse | None) -> None:
+    """Raise `CommandRefusal` unless another run may follow an ID's last one, which is deleted."""
+    if reuse == "reject":
+        ordinal = core.table.last_ordinal(workflow_id)
+        text = (
+            f"run {workflow_id}/{ordinal} of this ID has ended ({_GONE}) and reuse='reject' forbids"
+            f" another; choose another ID, or start with {_option('allow')}"
+        )
+        raise CommandRefusal(AlreadyFinished(text, DeletedRun(ordinal)), core.gate.committed)
 
 
 def check_reuse(core: Core, last: RunState | FinishedRun, reuse: Reuse | None) -> None:

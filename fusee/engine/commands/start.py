@@ -10,7 +10,8 @@
 
 Every start has a request ID, which is checked before the policy. A repeated request finds the run
 that it started, so it neither starts a second run nor conflicts with itself (ID-2). This holds
-after a failover (K-1) and after the log has been truncated (K-3).
+after a failover (K-1) and after the log has been truncated (K-3). If that run is deleted, the
+request is refused (ID-5).
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from fusee.base.errors import AlreadyFinished, AlreadyRunning, NotPrimary, Stora
 from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
-from fusee.engine.commands.reuse import check_reuse
+from fusee.engine.commands.reuse import check_not_repeated, check_reuse, check_reuse_of_deleted
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
@@ -94,8 +95,10 @@ def start(
         return StartAdmission(
             first, ticket_of(core, first), True, _difference(first.facts(), started)
         )
+    check_not_repeated(core, workflow_id, started.request_id)
     before = core.table.latest(workflow_id)
     if before is None:
+        check_reuse_of_deleted(core, workflow_id, policy.reuse)
         return _begin(core, workflow_id, started, following, along)
     if not isinstance(before, FinishedRun) and before.is_open:
         return _conflict(core, before, started, policy, following, along)

@@ -19,6 +19,7 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import KIB
 from fusee.log.batch import Batch, shards_and_contents
 from fusee.record.attributes import (
@@ -162,9 +163,21 @@ def checksum_of(digest: int) -> int:
     return (digest >> (8 * DIGEST_BYTES - 64)) - (1 << 63)
 
 
-def request_tag(request_id: bytes) -> int:
-    """Return the part of a request ID that a row stores: enough to find a few candidate runs."""
-    return int.from_bytes(request_id[:4])
+LONG_TAG = 1 << 46
+"""The bit that marks a long tag. SQLite stores such a number in six bytes."""
+SHORT_TAG_SHIFT = 14
+"""Without its mark and this many low bits, a long tag is the short one."""
+
+
+def request_tag(request_id: bytes, level: int = FormatLevel.REMEMBERED_STARTS) -> int:
+    """Return the part of a request ID that the row of a run of this format level stores.
+
+    A short tag only finds a few candidate runs. A long one stands for the request once its run is
+    deleted (ID-5).
+    """
+    if level < FormatLevel.REMEMBERED_STARTS:
+        return int.from_bytes(request_id[:4])
+    return LONG_TAG | int.from_bytes(request_id[:6]) >> 2
 
 
 PACED_ROWS = 16
@@ -289,7 +302,7 @@ class Fold:
                 shard,
                 started.workflow,
                 started.version,
-                request_tag(started.request_id),
+                request_tag(started.request_id, started.format_level),
                 last_us,
                 started.retention_s,
                 inherits=inherits,

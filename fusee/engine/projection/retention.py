@@ -2,18 +2,19 @@
 
 Runs are deleted at mark batches, by the times in the mark and never by a clock, so every replica
 deletes the same rows at the same batch. The last ordinal of each ID is kept, because idempotency
-keys must never repeat.
+keys must never repeat. So are its newest requests, which must not start a run again (ID-5).
 """
 
 from __future__ import annotations
 
+from itertools import batched
 from struct import Struct
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.projection.fold import DIGEST_BYTES, DIGEST_SPACE, digest_of
+from fusee.engine.projection.fold import DIGEST_BYTES, DIGEST_SPACE, LONG_TAG, digest_of
 from fusee.log.batch import sections
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ GONE_AT_ONCE_MAX = 20_000
 """How many runs one mark deletes, earliest expiry first. All replicas must agree on this number, so
 changing it needs a new schema version.
 """
+GONE_REQUESTS_MAX = 16
+"""How many requests the row of a deleted ID remembers. All replicas must agree on this too."""
 MARK_US_MIN = 10_000_000
 """The shortest interval between two marks that retention requests."""
 MORE_US = 1_000_000
@@ -36,6 +39,7 @@ expire faster than they are deleted.
 
 
 _EXPIRED = Struct("<qqq")
+_DIGITS = 12
 
 
 class Expired(NamedTuple):
@@ -90,6 +94,38 @@ class GoneRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ordinal: int
 
 
+class RememberingRow(GoneRow, frozen=True, array_like=True, gc=False):
+    """The row of an ID with a deleted run of format level 9 or later (ID-5).
+
+    It is a type of its own, so that the digest of any other row is what an earlier release gets.
+    """
+
+    requests: Annotated[str, msgspec.Meta(pattern="^(?:[0-9A-F]{24})*$")] = ""
+    """In hexadecimal, an ordinal and a long tag for each of the newest requests, oldest first."""
+
+
+def shared_form(row: RememberingRow) -> GoneRow:
+    """Return a row that was read, as the type that replicas compare and exchange."""
+    return row if row.requests else GoneRow(row.id_hash, row.ordinal)
+
+
+def requests_of(row: GoneRow) -> dict[int, int]:
+    """Return, by its long tag, the last deleted run of each request that a row remembers."""
+    text = row.requests if isinstance(row, RememberingRow) else ""
+    numbers = (int(text[at : at + _DIGITS], 16) for at in range(0, len(text), _DIGITS))
+    return {tag: ordinal for ordinal, tag in batched(numbers, 2, strict=True)}
+
+
+def _with_run(row: GoneRow, run: RunRow) -> GoneRow:
+    """Return a row with one more deleted run. The order of such calls makes no difference."""
+    requests = requests_of(row)
+    if run.request & LONG_TAG:
+        requests[run.request] = max(run.ordinal, requests.get(run.request, 0))
+    newest = sorted((ordinal, tag) for tag, ordinal in requests.items())[-GONE_REQUESTS_MAX:]
+    text = "".join(f"{number:0{_DIGITS}X}" for pair in newest for number in pair)
+    return shared_form(RememberingRow(row.id_hash, max(row.ordinal, run.ordinal), text))
+
+
 def forget(
     state: StoreState,
     runs: Iterable[tuple[RunRow, int]],
@@ -105,11 +141,11 @@ def forget(
         content -= digest
         id_hash = hash_of_id(row.id)
         before = changed.get(id_hash) or gone.get(id_hash)
+        left = _with_run(GoneRow(id_hash, 0) if before is None else before[0], row)
         if before is not None:
-            if before[0].ordinal >= row.ordinal:
+            if before[0] == left:
                 continue
             content -= before[1]
-        left = GoneRow(id_hash, row.ordinal)
         changed[id_hash] = left, digest_of(left)
         content += changed[id_hash][1]
     summed = (content % DIGEST_SPACE).to_bytes(DIGEST_BYTES)

@@ -152,6 +152,10 @@ class RunIndex(Protocol):
         """Return a time by which a deleted run and all before it had ended, or 0 if unknown."""
         ...
 
+    def deleted_ordinal(self, workflow_id: str, request_id: bytes) -> int:
+        """Return the last deleted run that a request started, or 0 if none is remembered (ID-5)."""
+        ...
+
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """Return the newest run of an ID up to an ordinal that is not deleted, 0 if none."""
         ...
@@ -204,6 +208,10 @@ class NothingStored:
         return 0
 
     def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
+        """Return 0."""
+        return 0
+
+    def deleted_ordinal(self, workflow_id: str, request_id: bytes) -> int:
         """Return 0."""
         return 0
 

@@ -14,6 +14,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
+from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ordinal, ShardId
 from fusee.engine.runs.run_index import NothingStored
 from fusee.engine.runs.run_state import FinishedRun, RunState
@@ -144,8 +145,9 @@ class RunTable:
         """
         self._holds: dict[tuple[str, int], str] = {}
         """By ID and ordinal, why each open run is held."""
-        self._gone: dict[str, set[int]] = {}
-        """By ID, the runs that were deleted and that the store may still have."""
+        self._gone: dict[str, dict[int, bytes | None]] = {}
+        """By ID, the runs that were deleted and that the store may still have. A run that was in
+        memory has the request ID that the store will remember."""
         self._gone_ops: deque[tuple[int, str, int]] = deque()
         """For each entry of `_gone`, the batch that the store must apply before it may be dropped.
         """
@@ -345,6 +347,19 @@ class RunTable:
             known = self.index.ordinal_of(workflow_id, request_id, gone)
             return None if known is None else self.find(workflow_id, known)
         return self._older[workflow_id, next(reversed(chain))]
+
+    def deleted_ordinal(self, workflow_id: str, request_id: bytes) -> int:
+        """Return a deleted run that a request started, or 0. Ask `of_request` first (ID-5)."""
+        if gone := self._gone.get(workflow_id):
+            # The store may not have seen the run at all, or not yet its deletion.
+            for ordinal, known in gone.items():
+                if known == request_id:
+                    return ordinal
+            kept = self.index.ordinal_of(workflow_id, request_id)
+            stored = None if kept is None else self.index.find(workflow_id, kept)
+            if stored is not None and _remembered_request(_copy(stored, self)):
+                return stored.ordinal
+        return self.index.deleted_ordinal(workflow_id, request_id)
 
     def _recall(self, stored: StoredRun) -> RunState | FinishedRun:
         """Return a stored run. An open one stays in memory from now on, because it may change."""
@@ -557,7 +572,7 @@ class RunTable:
         if workflow_id == ENCRYPTION_MARKER:
             self._is_encrypted = True
         self.sending.pop((workflow_id, ordinal), None)
-        self._gone.setdefault(workflow_id, set()).add(ordinal)
+        self._gone.setdefault(workflow_id, {}).setdefault(ordinal, run and _remembered_request(run))
         self._gone_ops.append((op, workflow_id, ordinal))
         if is_successor:
             self._superseded.add((workflow_id, ordinal - 1))
@@ -588,8 +603,8 @@ class RunTable:
             self._drop(leaving.popleft()[1])
         while gone_ops and gone_ops[0][0] <= applied_op:
             _, workflow_id, ordinal = gone_ops.popleft()
-            gone = self._gone.get(workflow_id, set())
-            gone.discard(ordinal)  # It may have been deleted twice.
+            gone = self._gone.get(workflow_id, {})
+            gone.pop(ordinal, None)  # It may have been deleted twice.
             self._superseded.discard((workflow_id, ordinal - 1))
             if not gone:
                 self._gone.pop(workflow_id, None)
@@ -644,6 +659,12 @@ class RunTable:
         del chain[run.ordinal]
         if not chain:
             del self._requests[request]
+
+
+def _remembered_request(run: RunState | FinishedRun) -> bytes | None:
+    """Return the ID of the request that started a run, if it outlasts the run's deletion."""
+    started = run.facts()
+    return started.request_id if started.format_level >= FormatLevel.REMEMBERED_STARTS else None
 
 
 def _ignore_run(run: RunState) -> None:

@@ -30,7 +30,7 @@ from fusee.engine.projection.fold import (
     no_pause,
     paced,
 )
-from fusee.engine.projection.retention import GoneRow
+from fusee.engine.projection.retention import GoneRow, RememberingRow, shared_form
 from fusee.log.superblock import Checkpoint
 from fusee.store import derived
 from fusee.store.items import all_groups, all_rows, write_items
@@ -69,8 +69,19 @@ class ItemChunk(StoreChunk, array_like=True, gc=False):
     """The ID and ordinal of each run, with the records of its next groups."""
 
 
+class _AnyChunk(ItemChunk, array_like=True, gc=False):
+    """A chunk as it is decoded: each row of `gone` may have requests."""
+
+    gone: list[RememberingRow] = []  # type: ignore[assignment]  # pyright: ignore[reportIncompatibleVariableOverride]
+
+
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(ItemChunk).decode
+_decode_any = msgspec.msgpack.Decoder(_AnyChunk).decode
+
+
+def _decode(data: bytes) -> ItemChunk:
+    chunk = _decode_any(data)
+    return ItemChunk(chunk.state, chunk.runs, list(map(shared_form, chunk.gone)), chunk.items)
 
 
 def content_id(state: StoreState) -> bytes:

@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from sim.model.semantics.events import Closed, Reports, Request, StepCall
     from sim.model.semantics.schedules import ScheduleRules
 
+REMEMBERING_LEVEL, REMEMBERED_STARTS = 9, 16
+"""From this format level on, an ID remembers so many requests whose runs are deleted."""
+
 
 class SystemModel:
     """All runs of a seed."""
@@ -148,7 +151,7 @@ class SystemModel:
     def may_be_deleted(self, workflow_id: str, index: int) -> bool:
         """Return whether a client has asked to delete a run of an ID.
 
-        A deletion makes the engine forget a run, and with it the request that started the run.
+        A deletion makes the engine forget a run, apart from the request that started it.
         """
         deletions = (request for request in self.requests if request.kind == "delete")
         return any(one.workflow_id == workflow_id and one.first_index <= index for one in deletions)
@@ -201,12 +204,18 @@ class SystemModel:
             )
             is_forgotten = self.may_be_deleted(run.workflow_id, event.index)
             is_forgotten &= self.runs[earlier.run] not in chain_of(run)
+            is_forgotten &= kind != "start" or not self._is_remembered(self.runs[earlier.run], run)
             require(
                 earlier is event or is_after_reset or is_forgotten,
                 f"the {kind} ran before: {earlier}",
             )
         assert request is not None
         return request
+
+    def _is_remembered(self, earlier: RunModel, run: RunModel) -> bool:
+        """Return whether an ID must know the request of an earlier run, even if that is deleted."""
+        is_recent = run.ordinal - earlier.ordinal <= REMEMBERED_STARTS
+        return is_recent and earlier.started.level >= REMEMBERING_LEVEL
 
     def _check_start(self, run: RunModel) -> None:
         """A start obeys its ID policy, and gives the run its input, options and message."""
@@ -224,6 +233,7 @@ class SystemModel:
         status = "running" if not closed or closed.reason == "replaced" else closed.status
         refusal = start_refusal(before, status, options, call and self._links.caller_of(call))
         is_forgotten = self.may_be_deleted(run.workflow_id, run.started.index)
+        is_forgotten &= options["reuse"] != "reject"
         is_free = not refusal or (is_forgotten and refusal == "AlreadyFinished")
         require(is_free, f"the ID policy says {refusal}")
         if message := options["message"]:
