@@ -80,8 +80,8 @@ def recorded_breaks(word, facts):
             "gone: api GET /runs returns body.runs[].id as string",
         ),
         (
-            lambda paths, schemas: schemas["StartBody"]["properties"]["reuse"]["enum"].pop(0),
-            "gone: api POST /runs takes body.reuse as 'allow'",
+            lambda paths, schemas: schemas["StartBody"]["properties"]["on_conflict"]["enum"].pop(0),
+            "gone: api POST /runs takes body.on_conflict as 'fail'",
         ),
         (
             lambda paths, schemas: schemas["StartBody"]["required"].append("memo"),

@@ -120,6 +120,7 @@ def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add
             False,
             False,
             False,
+            False,
         ],
         ["signal", "a", None, "go", b"", "s 1", 0, "", "", "", False],
         ["query", "a", 3, "seen", b"", False],
