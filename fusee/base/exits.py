@@ -1,9 +1,9 @@
 """Distinguish `sys.exit()` in user code from an exit in a signal handler.
 
-Both raise `SystemExit` in the user's code. The first must end only the run: if it ended the
-process, it would do so on every replay, and the engine could never be opened again. The second must
-end the process. A signal handler is recognised by its arguments, because Python passes it the frame
-that it interrupted, and ordinary functions do not receive their caller's frame.
+Both raise `SystemExit` in the user's code. The first must end only the run or the attempt: if it
+ended the process, it would do so again after each restart. The second must end the process. A
+signal handler is recognised by its arguments, because Python passes it the frame that it
+interrupted, and ordinary functions do not receive their caller's frame.
 """
 
 from __future__ import annotations
@@ -31,15 +31,20 @@ def came_by_signal(error: BaseException) -> bool:
     return False
 
 
+def ends_process(error: BaseException | None) -> bool:
+    """Return whether an exception from user code is Ctrl-C, or the exit of a signal handler."""
+    return isinstance(error, KeyboardInterrupt) or (
+        isinstance(error, SystemExit) and came_by_signal(error)
+    )
+
+
 def pass_on_exit(error: BaseException) -> None:
     """Re-raise an exception from user code if it should end the process (UC-1).
 
     Any other exception is a failure of the operation that called the code, even if it is not an
     `Exception`. For example, calling `result()` on a cancelled future raises `CancelledError`.
     """
-    if isinstance(error, KeyboardInterrupt):
-        raise error
-    if isinstance(error, SystemExit) and came_by_signal(error):
+    if ends_process(error):
         raise error
 
 

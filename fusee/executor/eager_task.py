@@ -20,6 +20,8 @@ from contextvars import Context
 from types import coroutine as as_coroutine
 from typing import Any
 
+from fusee.base.exits import ends_process
+
 OnEnd = Callable[[Any, BaseException | None], None]
 """Called with the coroutine's return value and None, or with None and its exception."""
 _Suspended = tuple[Coroutine[Any, Any, Any], Any, bool, Context, OnEnd]
@@ -104,7 +106,7 @@ class EagerTask:
                 return
             except BaseException as ended:
                 on_end(None, ended)
-                if isinstance(ended, KeyboardInterrupt | SystemExit):
+                if ends_process(ended):
                     raise
                 return
 

@@ -34,6 +34,7 @@ from fusee.base.errors import (
     StepCancelled,
     StepTimeout,
 )
+from fusee.base.exits import ends_process
 from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import (
     Attempt,
@@ -834,7 +835,7 @@ class StepRunner:
         """
         attempt.task.is_partial = True
         counts = attempt.task.cancel_requested and not isinstance(error, StillInDoubt)
-        if counts or isinstance(error, KeyboardInterrupt | SystemExit):
+        if counts or ends_process(error):
             return False
         if not (attempt.is_stop_requested or attempt.is_lost):
             self._reporter.log_discarded(attempt, "its function has seen `closing`")
@@ -846,7 +847,7 @@ class StepRunner:
             self._cancelled(attempt)
         elif isinstance(error, MayNotAct):
             self._wait_to_act(attempt)
-        elif isinstance(error, KeyboardInterrupt | SystemExit):
+        elif ends_process(error):
             # The process is being taken down: not an outcome.
             self._reporter.abandon(attempt)
             self._on_interrupt(error)

@@ -430,7 +430,7 @@ class Runtime:
             os._exit(EXIT_CODE_STOPPED)
 
     def _interrupted(self, error: BaseException) -> None:
-        """A step raised SystemExit or KeyboardInterrupt: drain; asyncio ends the program."""
+        """Ctrl-C or a signal handler's exit hit a step: drain; asyncio ends the program."""
         self.core.drain()
         self.controller.stop(
             EngineStopped(f"a step raised {error!r}; the engine is draining", error)

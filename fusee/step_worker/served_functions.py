@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.api.run_options import encode_headers
 from fusee.api.step_documents import GIVEN_BACK, payload_in
+from fusee.base.exits import ends_process
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.process_pool import ProcessPool
 from fusee.io.host.wakeup import wake_loop
@@ -140,7 +141,7 @@ class ServedFunctions:
         if isinstance(called, bytes):
             return called
         value, error = await await_function(job, called)
-        if self._shared is None and isinstance(error, KeyboardInterrupt | SystemExit):
+        if self._shared is None and error is not None and ends_process(error):
             raise error  # It ends the application, as it would in a local step.
         return outcome_with(job, spec, value, error)
 

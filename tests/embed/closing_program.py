@@ -1,8 +1,9 @@
-"""A program with runs parked in sagas; ended from outside, or by one of its own steps."""
+"""A program with runs parked in sagas; ended from outside, or by a signal's handler in a step."""
 
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 from contextlib import AsyncExitStack
 
@@ -32,15 +33,11 @@ async def slow(name: str) -> str:
 async def leaves(name: str) -> None:
     say("leaving")
     await asyncio.sleep(0)
-    sys.exit(7)
+    signal.signal(signal.SIGUSR1, lambda number, frame: sys.exit(7))
+    signal.raise_signal(signal.SIGUSR1)
 
 
-def leaves_in_a_thread(name: str) -> None:
-    say("leaving")
-    sys.exit(7)
-
-
-STEPS = {"slow": slow, "exit": leaves, "exit-thread": leaves_in_a_thread}
+STEPS = {"slow": slow, "exit": leaves}
 
 
 @workflow

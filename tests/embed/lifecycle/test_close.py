@@ -302,12 +302,9 @@ def test_ctrl_c_runs_no_compensation_and_the_run_goes_on_after_a_restart(
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("how", ["exit", "exit-thread"])
-def test_sys_exit_in_a_step_ends_the_program_with_its_code_and_records_nothing(
-    tmp_path: Path, how: str
-) -> None:
+def test_a_handlers_exit_in_a_step_ends_the_program_with_its_code(tmp_path: Path) -> None:
     for _ in range(2):
-        done = children.run(PROGRAM, str(tmp_path / "data"), how)
+        done = children.run(PROGRAM, str(tmp_path / "data"), "exit")
         assert done.returncode == 7, done.stderr
         assert "leaving" in done.stdout
         assert "UNDONE" not in done.stdout
@@ -321,7 +318,7 @@ async def look_inside(directory: Path) -> Any:
 
 
 @pytest.mark.real
-def test_after_sys_exit_the_run_is_open_and_its_step_pending(tmp_path: Path) -> None:
+def test_after_a_handlers_exit_the_run_is_open_and_its_step_pending(tmp_path: Path) -> None:
     children.run(PROGRAM, str(tmp_path / "data"), "exit")
 
     info = asyncio.run(look_inside(tmp_path / "data"))

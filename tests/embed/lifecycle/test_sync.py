@@ -184,11 +184,11 @@ def test_a_call_on_a_running_loop_is_refused_with_the_way_out() -> None:
             engine.sync.run(illegal, "i")
 
 
-def test_a_step_that_exits_closes_the_engine_and_releases_its_caller(
+def test_an_interrupted_step_closes_the_engine_and_releases_its_caller(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     async def leave() -> None:
-        raise SystemExit(3)
+        raise KeyboardInterrupt
 
     @workflow
     async def leaving(ctx: Context) -> None:
@@ -197,7 +197,7 @@ def test_a_step_that_exits_closes_the_engine_and_releases_its_caller(
     with Engine.open(":memory:", workflows=[leaving]) as engine, pytest.raises(fusee.EngineStopped):
         engine.sync.run(leaving, "l")
 
-    assert "SystemExit(3), which has closed the engine" in caplog.text
+    assert "KeyboardInterrupt(), which has closed the engine" in caplog.text
 
 
 # ---------------------------------------------------------------- whole processes

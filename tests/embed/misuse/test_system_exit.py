@@ -1,10 +1,11 @@
-"""`sys.exit()` in workflow code ends its run; a signal whose handler exits ends the engine."""
+"""`sys.exit()` ends only its run or its attempt; a signal whose handler exits ends the engine."""
 
 from __future__ import annotations
 
 import asyncio
 import signal
 import sys
+from typing import Any
 
 import pytest
 
@@ -37,6 +38,32 @@ async def test_a_run_whose_code_exits_fails_and_the_engine_goes_on() -> None:
             cause = failed.value.__cause__
             assert isinstance(cause, StepFailed)
             assert (cause.type, str(cause)) == ("builtins:SystemExit", "3")
+
+
+def exits_in_a_thread() -> None:
+    sys.exit(2)
+
+
+async def exits_at_once() -> None:
+    sys.exit(2)
+
+
+async def exits_later() -> None:
+    await asyncio.sleep(0)
+    sys.exit(2)
+
+
+@pytest.mark.parametrize("tool", [exits_in_a_thread, exits_at_once, exits_later])
+@in_loop
+async def test_a_step_that_exits_fails_its_attempt_and_the_engine_goes_on(tool: Any) -> None:
+    @workflow
+    async def maintenance(ctx: Context) -> tuple[str, str]:
+        with pytest.raises(StepFailed) as failed:
+            await ctx.step(tool)
+        return failed.value.type, await ctx.step(work)
+
+    async with opened(maintenance) as world:
+        assert await world.engine.run(maintenance, "w") == ("builtins:SystemExit", "done")
 
 
 @workflow
