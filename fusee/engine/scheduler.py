@@ -15,6 +15,7 @@ from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
+from fusee.engine.commands.terminate import end_unbegun
 from fusee.engine.encryption.policy import begin_encryption
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
@@ -116,8 +117,9 @@ class RunScheduler:
                     pass  # The outbox takes this turn.
                 elif program is None:
                     if run.held is None and (run.closed_status is None or run.viewing):
-                        load(core, run)
-                        if run.control is not None and len(run.groups) == 1:
+                        if (cancel := load(core, run)) is not None:
+                            end_unbegun(core, run, cancel)
+                        elif run.control is not None and len(run.groups) == 1:
                             self.parking.park_if_suspended(run)  # A delayed start need not wait.
                 elif program.woken:
                     hold_woken(core, run, program)

@@ -44,6 +44,14 @@ def terminate(
     return ticket
 
 
+def end_unbegun(core: Core, run: RunState, cancel: Controlled) -> None:
+    """Close a run that was cancelled, or has reached its time limit, before it began (CT-16)."""
+    status = Status.TIMED_OUT if cancel.action == Action.TIME_OUT else Status.CANCELLED
+    core.append_together(begin_end_of_chain(core, run, cancel.reason, status))
+    closed(core, run, is_forced=True)
+    core.wake()
+
+
 def begin_end_of_chain(
     core: Core,
     run: RunState,

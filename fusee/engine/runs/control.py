@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import Program, RunOutcome
     from fusee.engine.runs.run_state import RunState
+    from fusee.journal.history import History
     from fusee.record.kinds import AnyRecord
 
 TIMEOUT_REASON = "the run reached its time limit"
@@ -136,6 +137,23 @@ def may_load(core: Core, run: RunState) -> bool:
         state.grace_start_us = now_us
     arm_control_timer(core, run)
     return True
+
+
+def early_cancellation(run: RunState, history: History) -> Controlled | None:
+    """Return the cancellation of a run whose journal has no turn, if that may end it (CT-16)."""
+    state = history.control
+    if state is None or state.cancel is None or state.is_paused or run.viewing:
+        return None
+    if run.continues is not None and run.reset is None:
+        return None  # Its chain may have work to undo.
+    # A handler may take a signal in the first turn, so its calls would prove nothing.
+    return state.cancel if not history.signals or is_within_delay(run, state.cancel) else None
+
+
+def is_within_delay(run: RunState, cancel: Controlled) -> bool:
+    """Return whether a cancellation has come before the time at which the code was to begin."""
+    assert run.control is not None
+    return cancel.at_us < run.control.state.options.start_us
 
 
 def keep_deadline(core: Core, run: RunState, control: RunControl | None) -> None:

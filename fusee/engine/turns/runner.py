@@ -73,7 +73,7 @@ if TYPE_CHECKING:
     from fusee.engine.turns.journal_decoder import JournalDecoder
     from fusee.journal.changed_inputs import ChangedInputs
     from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import AnyRecord, Controlled
 
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
@@ -85,19 +85,23 @@ OUTBOX_GRACE_US = 1_000_000
 """By how much the grace period is extended while the run's outbox has messages."""
 
 
-def load(core: Core, run: RunState) -> None:
-    """Load the code of a run and run its first turn, live or as a replay."""
+def load(core: Core, run: RunState) -> Controlled | None:
+    """Load the code of a run and run its first turn, live or as a replay.
+
+    If a cancellation has come before the code began, return that instead. The caller must then end
+    the run (CT-16).
+    """
     decoder, run.decoder = run.decoder, None
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
         core.disarm_timer(run, RELOAD_POSITION)
     if run.control is not None and not control.may_load(core, run):
-        return  # It is still suspended, so its journal need not be read again.
+        return None  # It is still suspended, so its journal need not be read again.
     if run.parked_turns:
         run.parked_for_us = core.log.recent_us - run.parked().at_us
     if core.encryption.lacks_key:
         hold(core, run, no_key_hold(run))
-        return
+        return None
     started = run.facts()
     facts = RunFacts(
         run.workflow_id,
@@ -110,7 +114,7 @@ def load(core: Core, run: RunState) -> None:
         core.corrections,
         core.build,
     )
-    history = None
+    history = cancel = None
     signals = Signals()
     first_turn_us = started.at_us
     run.has_new_build = core.build is not None
@@ -119,17 +123,17 @@ def load(core: Core, run: RunState) -> None:
     elif len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
         history = _read_history(core, run, decoder or decoder_if_long(core, run))
         if history is None:
-            return
+            return None
         if history.has_links and run.closed_status is None:
             links = links_of(run, decoder)
             links.is_due = links.has_unposted
             if links.must_notify and not run.viewing:
-                return  # The receipt queues the run again (CH-7).
+                return None  # The receipt queues the run again (CH-7).
         if history.control is not None:
             # A debounced start may have replaced the input since the run began (QU-9).
             run.control, run.started = RunControl(history.control), history.started
             if not run.viewing and not control.may_load(core, run):
-                return
+                return None
         first_turn_us = history.first_turn_us
         run.has_new_build = history.last_build != core.build
         if core.accepted_builds:
@@ -139,15 +143,18 @@ def load(core: Core, run: RunState) -> None:
             index_of(core, run)  # It finds the requests that are not validated yet.
         if len(history.hangs) >= HANGS_MAX and run.is_open and not run.viewing:
             hold(core, run, hang_hold(run, history.hangs))
-            return
+            return None
         if (
             history.stalls
             and run.is_open
             and not run.viewing
             and _holds_stalled(core, run, history)
         ):
-            return
+            return None
         if not history.has_turns and history.closed is None:
+            cancel = control.early_cancellation(run, history)
+            if cancel is not None and control.is_within_delay(run, cancel):
+                return cancel
             history = None  # Signals came before the first turn: there is nothing to replay.
     if started.parent is not None and run.links is None:
         links_of(run, decoder)
@@ -156,7 +163,7 @@ def load(core: Core, run: RunState) -> None:
     machine.policy = core.policy
     if run.time_hints is not None:
         machine.time_reads.hints, run.time_hints = run.time_hints, None
-    _begin(core, run, machine)
+    return _begin(core, run, machine, cancel)
 
 
 def _holds_stalled(core: Core, run: RunState, history: History) -> bool:
@@ -207,21 +214,31 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
         history.accepted_to = history.position_last  # The IDs of its children fix their order.
 
 
-def _begin(core: Core, run: RunState, machine: Machine) -> None:
-    """Run the first turn of a run's code, unless the run must be held or must wait."""
+def _begin(
+    core: Core, run: RunState, machine: Machine, cancel: Controlled | None
+) -> Controlled | None:
+    """Run the first turn of a run's code, unless the run must be held or must wait.
+
+    With `cancel`, the journal has no turn. If the first turn has something to record, the code had
+    therefore not begun. The turn is then discarded, and `cancel` is returned.
+    """
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Hold):
         hold(core, run, loaded)
-        return
+        return None
     if core.crash_guard is not None and core.crash_guard.defers(run, machine.history):
         loaded.evict()
         run.signals = None
-        return
+        return None
     if machine.history is not None and run.skips_inputs:
         machine.skipped = choose_skipped(machine.history)
     run.program = loaded
     loaded.begin((run.started or run.facts()).input)
+    if cancel is not None and (machine.next_call > 1 or loaded.ending is not None):
+        unload(core, run)
+        return cancel
     _after_turn(core, run, loaded)
+    return None
 
 
 def replay_one(core: Core, run: RunState, program: Program) -> None:

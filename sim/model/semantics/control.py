@@ -71,11 +71,11 @@ class Control:
         self.events.append(event)
 
     def require_may_advance(self, at_us: int) -> None:
-        """Check that the code may take a turn. A cancellation ends the delay of a start."""
+        """Check that the code may take a turn."""
         require(not self.is_paused(), "the code of a paused run advances")
         require(not self.needs_slot(), "the code advances without a slot of its queue")
         start_us = self.options.start_us if self.options else 0
-        require(at_us >= start_us or self.cancellation(), "the code begins before its delay ends")
+        require(at_us >= start_us, "the code begins before its delay ends")
 
     def is_past_grace(self, at_us: int) -> bool:
         """Return whether the run may be closed as timed out without its code."""

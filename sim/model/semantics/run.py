@@ -275,8 +275,15 @@ class RunModel:
             require(is_ready, "the code runs before the run has all that it inherits")
             self.control.require_may_advance(event.at_us)
             self.has_own_turn = True
+            is_late = not self.states and isinstance(event, Called) and self._may_end_unbegun()
+            require(not is_late or self.signals, "the code begins after its cancellation")
         if not self.states:
             self._turn(event)
+
+    def _may_end_unbegun(self) -> bool:
+        """Return whether a cancellation has come before the code, with no earlier work to undo."""
+        is_successor = self.previous is not None and self.reset is None
+        return not self.states and not is_successor and self.control.cancellation() is not None
 
     def _turn(self, event: Event) -> None:
         host = self.host
@@ -521,6 +528,8 @@ class RunModel:
             is_cancelled = event.status == "cancelled" and control.cancellation()
             is_late = event.status == "timed_out" and control.has_waited_too_long(event.at_us)
             require(is_cancelled or is_late, "nothing ends the run's wait in its queue")
+            return
+        if self._may_end_unbegun() and event.status in self._end_statuses("cancelled"):
             return
         self._on_code_event(event)
         self._require_calls_recorded()

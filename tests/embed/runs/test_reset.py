@@ -341,7 +341,7 @@ def test_the_blocking_handle_resets_and_retries():
 
 
 @in_loop
-async def test_a_reset_does_not_delay_a_run_again_whose_cancellation_had_ended_the_delay() -> None:
+async def test_a_reset_delays_a_run_again_that_was_cancelled_during_its_delay() -> None:
     @workflow
     async def late(ctx: Context) -> None:
         await ctx.wait_for("go")
@@ -351,7 +351,10 @@ async def test_a_reset_does_not_delay_a_run_again_whose_cancellation_had_ended_t
         await run.cancel()
         await world.settle()
 
-        again = await run.reset(to=2)
+        again = await run.reset(to=1)
+        await world.settle()
+        assert (await again.describe()).state == "delayed"
+        world.advance(3600)
         await again.signal("go")
         await world.settle()
 
