@@ -20,6 +20,7 @@ SET_UP = {
     "fusee.embed.engine": (
         "open __aenter__ _open backend_opener frontend health _health_monitor _serve_health"
     ),
+    "fusee.embed.ignored_variables": "_settings_of_named_file",
     "fusee.embed.switches": "_read with_hang_switch",
     "fusee.embed.workflow_checks": "check_workflows",
     "fusee.host.session": "__init__ _create_engine _replay _serve _simulate",

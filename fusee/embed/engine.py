@@ -194,7 +194,8 @@ class Engine(OpenableEngine):
 
         Without `path`, every setting that is not an argument comes from the `FUSEE_*` variables,
         then from `fusee.toml`, then from its default (docs/reference/configuration.md). With
-        `path`, no file and no variable but `FUSEE_BUILD` is read unless `config` is given too.
+        `path`, no file and no variable but `FUSEE_BUILD` is read unless `config` is given too. A
+        variable for the key, the backup or the group then raises `ConfigError`.
 
         Args:
             path: The data directory, or ":memory:" for an engine that stores nothing. The URL of a
@@ -300,6 +301,7 @@ class Engine(OpenableEngine):
         settings, cluster = resolve_config(
             config,
             cluster,
+            lacks_key=key is None,
             dir=path,
             drain=drain,
             sync_threads=sync_threads,
