@@ -74,7 +74,7 @@ class EndReason(StrEnum):
     CERTIFICATE = "certificate"
     """The certificate is not one of this cluster's workers. Trying again does not help."""
     OTHER_USER = "other_user"
-    """The user may not use the Unix socket. Trying again does not help."""
+    """The user may not use the Unix socket, or a port without TLS. Trying again does not help."""
     KEY_MISSING = "key_missing"
     """The directory uses encryption, and the worker has no key. Trying again does not help."""
     WRONG_KEY = "wrong_key"
