@@ -149,7 +149,7 @@ async def test_a_row_that_follows_a_failed_run_does_its_work_in_a_restored_engin
     async with restored(tmp_path, order) as engine:
         with pytest.raises(fusee.WorkflowFailed):
             await run_row(app, engine, order, "order", "a")
-        await run_row(app, engine, order, "order", "a")
+        await run_row(app, engine, order, "order", "a", reuse="allow_failed_only")
 
     assert app.entries() == ["a", "a"]
 
