@@ -571,6 +571,8 @@ class Reset(Record, frozen=True, tag=35):
     other_version_at: int = 0
     """Another version of the workflow called the operations before this position. From level 7 on.
     """
+    first_source: int = 0
+    """The run with which this series of resets and retries began (CH-11). From level 9 on."""
 
 
 class Configured(Record, frozen=True, tag=12):

@@ -199,7 +199,8 @@ class Context:
             close_policy: What the end of this run does to a child that is still open: "terminate"
                 (the default), "cancel" or "abandon".
             on_conflict: For a child whose ID has an open run; see `Engine.options`.
-            reuse: For a child whose ID has a finished run; see `Engine.options`.
+            reuse: For a child whose ID has a finished run; see `Engine.options`. By default, a
+                child also starts again after a new start or a reset of its parent.
             version: The version of a child's workflow. The default is that of the function, or the
                 newest registered one that follows it.
             search: The initial search attributes of a child.

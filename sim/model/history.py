@@ -107,6 +107,7 @@ class _Translator:
                 program = json.loads(record.input)["program"]
                 parent = record.parent and f"{record.parent.workflow_id}/{record.parent.ordinal}"
                 started = events.Started(*head, program, parent or "", record.format_level, program)
+                started.parent_position = record.parent.position if record.parent else 0
                 yield self._starts.setdefault(run, started)
             case kinds.Scheduled(op=OpKind.UPDATE):
                 update = _value(record.input).value

@@ -402,6 +402,10 @@ def _start_successor(
     if core.log.format_level >= FormatLevel.OUTLASTING_STREAMS:
         plan = replace(plan, keeps_items=planned.keeps_items)
 
+    if old.format_level >= FormatLevel.RESTARTED_CHILDREN:
+        first_source = source.reset and source.reset.first_source
+        plan = replace(plan, first_source=first_source or source.ordinal)
+
     # The run keeps the format level and the Python version that its replay depends on.
     started = replace(old, at_us=plan.at_us, version=version or old.version)
     known = b"" if source.continues is None else source.continues.known

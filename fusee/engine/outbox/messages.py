@@ -21,6 +21,25 @@ class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
     sender: OpRef
 
 
+class Lineage(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Which calls of the earlier runs of an ID belong to the past of its newest run (CH-11).
+
+    `first` is the first run of the chain. The other fields are those of the run's `Reset`.
+    """
+
+    first: int
+    first_source: int = 0
+    keys: tuple[tuple[int, int], ...] = ()
+
+    def has_dropped(self, call: OpRef) -> bool:
+        """Return whether a new start or a reset has left a call of this ID behind."""
+        if call.ordinal < self.first:
+            return True
+        if not 0 < self.first_source <= call.ordinal:
+            return False  # The caller has continued as new, so its calls still count.
+        return any(since <= call.position and call.ordinal < owner for since, owner in self.keys)
+
+
 class StartChild(Message, frozen=True, tag="start"):
     """Start a child, or attach the call to an existing run. `sender.depth` is the child's depth."""
 
@@ -28,8 +47,9 @@ class StartChild(Message, frozen=True, tag="start"):
     trace_context: dict[str, str]
     ancestor_slots: tuple[tuple[str, int], ...] = ()
     headers: bytes = b""
-    has_default_reuse: bool = False
-    """The code has given no `reuse`, so that of `call` does not count. From format level 9 on."""
+    lineage: Lineage | None = None
+    """Set if the code has given no `reuse`, so that of `call` does not count. From format level 9
+    on."""
 
 
 class SendSignal(Message, frozen=True, tag="signal"):

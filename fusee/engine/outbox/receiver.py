@@ -78,6 +78,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from fusee.engine.command_types import Reuse
     from fusee.engine.core import Core
     from fusee.engine.outbox.messages import AnyMessage, ClosePolicyDue
     from fusee.engine.runs.run_state import FinishedRun
@@ -264,7 +265,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     if call.debounce_us:
         return _debounce(core, workflow_id, message, replace(started, parent=None), options)
     receipt = Receipt(ordinal=core.table.last_ordinal(workflow_id) + 1, is_own=True)
-    policy = StartPolicy(call.on_conflict, None if message.has_default_reuse else call.reuse)
+    policy = StartPolicy(call.on_conflict, _reuse_of(core, workflow_id, message))
     admitted = start(core, workflow_id, started, policy, options, delivery.parts(receipt))
     child = admitted.run
     if child.ordinal != receipt.ordinal:
@@ -273,6 +274,16 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     child.links = Links(child.ordinal)
     delivery.on_appended()
     return receipt
+
+
+def _reuse_of(core: Core, workflow_id: str, message: StartChild) -> Reuse | None:
+    """Return a child's `reuse`. By default it may follow one that its parent dropped (CH-11)."""
+    if message.lineage is None:
+        return message.call.reuse
+    last = core.table.latest(workflow_id)
+    parent = None if last is None else last.facts().parent
+    is_own = parent is not None and parent.workflow_id == message.sender.workflow_id
+    return "allow" if parent and is_own and message.lineage.has_dropped(parent) else None
 
 
 def _may_wait(core: Core, call: ChildScheduled) -> bool:

@@ -20,6 +20,7 @@ from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import (
     ACCEPTED,
     OLD_ANCESTOR,
+    Lineage,
     Receipt,
     SendSignal,
     StartChild,
@@ -175,12 +176,7 @@ def message_for(
             memo, given = split_child_headers(call.memo)
             if given:
                 call, headers = replace(call, memo=memo), given
-        has_default_reuse = (
-            call.reuse == "allow_failed_only"
-            and not call.flags & SCHEDULED_REUSE_GIVEN
-            and started.format_level >= FormatLevel.RESTARTED_CHILDREN
-        )
-        return StartChild(parent, call, started.trace_context, slots, headers, has_default_reuse)
+        return StartChild(parent, call, started.trace_context, slots, headers, _lineage(run, call))
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL
     if call.child in links.refusals and not is_stop:
@@ -207,6 +203,16 @@ def message_for(
             return None
     reason = call.reason or ("" if call.terminates else f"requested by run {run.key}")
     return StopRun(sender, call.at_us, child, reason, call.terminates, owner)
+
+
+def _lineage(run: RunState, call: ChildScheduled) -> Lineage | None:
+    """Return what decides about the ID of a child, unless the call's `reuse` does (ID-3, CH-11)."""
+    is_given = call.reuse != "allow_failed_only" or call.flags & SCHEDULED_REUSE_GIVEN
+    if is_given or run.facts().format_level < FormatLevel.RESTARTED_CHILDREN:
+        return None
+    if (reset := run.reset) is None:
+        return Lineage(run.first_ordinal)
+    return Lineage(run.first_ordinal, reset.first_source, reset.keys)
 
 
 def _is_owner(run: RunState, parent: OpRef | None) -> bool:

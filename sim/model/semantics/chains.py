@@ -51,6 +51,22 @@ def message_refusal(run: RunModel | None, index: int) -> str:
     return "" if run.is_open_at(index) else "WorkflowFinished"
 
 
+def _has_dropped(parent: RunModel, child: RunModel) -> bool:
+    """Return whether a new start or a reset lies between a run and the call of an earlier child."""
+    if child.started.parent.rpartition("/")[0] != parent.workflow_id:
+        return False
+    run, resets = parent, []
+    while run.key != child.started.parent:
+        if run.previous is None:
+            return True
+        resets.append(run.reset)
+        run = run.previous
+    position = child.started.parent_position
+    return None not in resets and any(
+        reset and not reset.is_retry and reset.position <= position for reset in resets
+    )
+
+
 def start_refusal(
     before: RunModel | None, status: str, options: dict[str, Any], parent: RunModel | None = None
 ) -> str:
@@ -63,6 +79,8 @@ def start_refusal(
     reuse = options["reuse"]
     if reuse is None and parent is not None and parent.started.level < DEFAULT_REUSE_LEVEL:
         reuse = "allow_failed_only"
+    if reuse is None and parent is not None and _has_dropped(parent, before):
+        reuse = "allow"
     if reuse is None:
         has_effects = any(op.has_effects for op in before.operations.values())
         is_allowed = status != "completed" and not has_effects and before.previous is None

@@ -66,6 +66,7 @@ class Started(Event):
     """The format level at which the run started, and which it keeps."""
     first_program: Any = field(default=None, repr=False)
     """The input of the start itself. `program` differs if a debounced start has replaced it."""
+    parent_position: int = field(default=0, repr=False)
 
     @property
     def name(self) -> str:
