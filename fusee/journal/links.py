@@ -64,6 +64,7 @@ class Links:
         "is_notice_posted",
         "loaded_to",
         "longest_gap_us",
+        "must_end_first",
         "must_notify",
         "ordinal",
         "posted_count",
@@ -97,6 +98,9 @@ class Links:
         self.cancelled: set[int] | None = None
         """The positions of the copied children and starts whose cancellation has its receipt
         (CH-5)."""
+        self.must_end_first: set[str] | None = None
+        """The IDs of the inherited children with that mark, until any call has their end (CH-12).
+        On a worker, a look-up may get it before the inherited link does."""
         self.must_notify = False
         """The run is a retried or reset child, and its parent has not acknowledged that (CH-7)."""
         self.is_notice_posted = False
@@ -196,6 +200,9 @@ class Links:
     def _insert(self, link: ChildLink, *, is_copied: bool) -> None:
         self.children[link.origin, link.position] = link
         self.id_bytes += len(link.workflow_id.encode())
+        if link.must_end_first:
+            self.must_end_first = self.must_end_first or set()
+            self.must_end_first.add(link.workflow_id)
         if is_copied:
             self.unchecked.append((link.origin, link.position))
             self.copied[link.origin, link.position] = link
@@ -206,7 +213,10 @@ class Links:
             self._remove(key)
 
     def _remove(self, key: LinkKey) -> None:
-        self.id_bytes -= len(self.children.pop(key).workflow_id.encode())
+        workflow_id = self.children.pop(key).workflow_id
+        self.id_bytes -= len(workflow_id.encode())
+        if self.must_end_first:
+            self.must_end_first.discard(workflow_id)
 
     def owned(self) -> tuple[ChildLink, ...]:
         """Return the open children that this run or an earlier run of its chain has started."""

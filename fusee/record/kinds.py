@@ -830,6 +830,9 @@ class ChildLink(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ordinal: int
     close_policy: int
     is_next: bool = False
+    must_end_first: bool = False
+    """For an inherited child: the code has neither named its policy nor cancelled it (CH-12). From
+    format level 9 on."""
 
 
 class ChildrenInherited(Record, frozen=True, tag=21):

@@ -197,7 +197,8 @@ class Context:
             limit: The limits of its steps. They replace those of `@step`; `[]` removes them.
             on_cancel: What a cancellation does to a running step or child; see `fusee.step`.
             close_policy: What the end of this run does to a child that is still open: "terminate"
-                (the default), "cancel" or "abandon".
+                (the default), "cancel" or "abandon". Unless it is given, a run is held if it
+                returns while a child is open that it has not cancelled.
             on_conflict: For a child whose ID has an open run; see `Engine.options`.
             reuse: For a child whose ID has a finished run; see `Engine.options`. By default, a
                 child also starts again after a new start or a reset of its parent.
@@ -267,7 +268,7 @@ class Context:
 
         The child is a run of its own. It starts exactly once, whether or not you await it. If it is
         still open when this run ends, it is terminated, unless `ctx.options(close_policy=...)` says
-        otherwise.
+        otherwise. A run that returns without having awaited or cancelled it is held instead.
 
         Args:
             workflow: A workflow that was passed to `Engine.open`.

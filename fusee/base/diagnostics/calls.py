@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.base.diagnostics.entry import PYTHON, Diagnostic
+from fusee.base.diagnostics.entry import ALL, PYTHON, Diagnostic
 
 ENTRIES = (
     Diagnostic(
@@ -99,6 +99,17 @@ ENTRIES = (
         "Correct the cause that the message names, if it lasts.",
         per="engine",
         again_s=60,
+    ),
+    Diagnostic(
+        "unawaited-child",
+        "The workflow has returned while a child was still running. The end of the parent would"
+        " terminate that child, and its remaining work would be lost.",
+        "Await or cancel the child, or name its close policy. The child of a held run goes on, so"
+        " you can also retry the parent when the child has ended.",
+        stops="run",
+        is_strict=True,
+        per="run",
+        languages=ALL,
     ),
     Diagnostic(
         "lost-close-policy",

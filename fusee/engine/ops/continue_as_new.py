@@ -19,6 +19,7 @@ from fusee.base.checksum import hash128
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
+from fusee.engine.outbox.forgotten import inherited_children
 from fusee.engine.runs.control import inherited_records
 from fusee.engine.runs.run_state import records_of
 from fusee.engine.turns.passed_over import inherited_from_older_runs
@@ -89,7 +90,7 @@ def start_next_run(
     records: list[AnyRecord] = [started, continues, *updates]
     if run.control is not None:
         records += inherited_records(run, now_us)
-    if run.links is not None and (children := run.links.owned()):
+    if run.links is not None and (children := inherited_children(run, run.links)):
         records.append(ChildrenInherited(fresh.ordinal, now_us, children))
     core.append_together([(run, [end], CLOSES), (fresh, records, marks)])
     if core.queues is not None:

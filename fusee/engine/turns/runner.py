@@ -33,6 +33,7 @@ from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
 from fusee.engine.outbox.awaited import abandons_child, mark_awaited
+from fusee.engine.outbox.forgotten import report_forgotten
 from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
 from fusee.engine.program import RELOAD, UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold, stall_hold
@@ -532,8 +533,11 @@ def close(core: Core, run: RunState, program: Program) -> None:
     asked = None
     if run.control is not None:
         ending, asked = control.final_outcome(run, ending), run.control.state.next_start
-    if program.pending or program.leaves_tasks:
+    links = run.links
+    if program.pending or program.leaves_tasks or (links is not None and links.children):
         _report_unfinished(run, program, ending.status)
+        if links is not None and ending.status is Status.COMPLETED:
+            report_forgotten(core, run, links, program)
         if (mismatch := program.machine.mismatch) is not None:
             _record_turn(core, run, program)  # It has the outcome that has ended the code.
             hold_for(core, run, mismatch)

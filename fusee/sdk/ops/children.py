@@ -60,7 +60,7 @@ _POLICIES = {name: ClosePolicy[name.upper()] for name in get_args(ClosePolicyNam
 class ChildOptions(msgspec.Struct, frozen=True):
     """The options of `ctx.options` as children use them."""
 
-    close_policy: ClosePolicyName = "terminate"
+    close_policy: ClosePolicyName | None = None
     on_conflict: OnConflict = "fail"
     reuse: Reuse | None = None
     version: str | None = None
@@ -142,10 +142,11 @@ class Child(Op[R]):
         id: The child's workflow ID.
     """
 
-    __slots__ = ("id", "on_cancel")
+    __slots__ = ("_names_policy", "id", "on_cancel")
 
     id: str
     on_cancel: OnCancel
+    _names_policy: bool
 
     @property
     def _activation(self) -> Activation:
@@ -384,7 +385,7 @@ def record_child[C: "Child[Any]"](
                 is_lookup=encode is None,
                 python=services.python,
                 retention_s=retention_s,
-                close_policy=_POLICIES[options.close_policy],
+                close_policy=_POLICIES[options.close_policy or "terminate"],
                 on_conflict=options.on_conflict,
                 reuse=options.reuse or "allow_failed_only",
                 attributes=options.attributes,
@@ -403,6 +404,7 @@ def record_child[C: "Child[Any]"](
     child = handle_type(activation, OpKind.CHILD, position, name, codec)
     child.id = workflow_id if recorded is None else recorded.target  # A fork has another ID.
     child.on_cancel = options.on_cancel
+    child._names_policy = options.close_policy is not None  # pyright: ignore[reportPrivateUsage]
     activation.pending[position] = child
     return child
 

@@ -1,0 +1,65 @@
+"""Find the children that a run's return would terminate without its code saying so (CH-12)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.format_levels import FormatLevel
+from fusee.record.kinds import ClosePolicy
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.program import Program
+    from fusee.engine.runs.run_state import RunState
+    from fusee.journal.links import Links
+    from fusee.record.kinds import ChildLink
+
+NAMES_MAX = 5
+"""How many children the diagnostic names."""
+
+
+def report_forgotten(core: Core, run: RunState, links: Links, program: Program) -> None:
+    """Have a returning run held for its forgotten children. An older run only gets the line."""
+    names = [repr(link.workflow_id) for link in _forgotten(links, program)]
+    if not names:
+        return
+    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
+    text = (
+        f"{run.key} has returned without awaiting some children, which its end terminates:"
+        f" {', '.join(names[:NAMES_MAX])}{more}. Await or cancel them, or name their close policy"
+    )
+    if run.facts().format_level >= FormatLevel.UNAWAITED_CHILDREN:
+        program.take_finding(Finding("unawaited-child", text))
+    else:
+        core.diagnose("unawaited-child", text, run)
+
+
+def inherited_children(run: RunState, links: Links) -> tuple[ChildLink, ...]:
+    """Return the open children of a run that continues as new. Only its code knows their marks."""
+    program = run.program
+    if program is None or run.facts().format_level < FormatLevel.UNAWAITED_CHILDREN:
+        return links.owned()
+    marked = set(_forgotten(links, program))
+    return tuple(replace(link, must_end_first=link in marked) for link in links.owned())
+
+
+def _forgotten(links: Links, program: Program) -> list[ChildLink]:
+    unreleased: set[tuple[int, int]] = set()
+    released: set[str] = set()  # By ID, since the handle may be that of `get_child`.
+    for position, key in links.awaited.items():
+        if (child := program.pending.get(position)) is None:
+            continue
+        if child.cancel_requested or child._names_policy:
+            released.add(child.id)
+        else:
+            unreleased.add(key)
+    return [
+        link
+        for key, link in links.children.items()
+        if link.close_policy == ClosePolicy.TERMINATE
+        and (key in unreleased or link.workflow_id in (links.must_end_first or ()))
+        and link.workflow_id not in released
+    ]
