@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from fusee.engine.runs.run_state import RunState
 
 UNFIT_REASON_CHARS_MAX = 500
+RESERVED_SIGNALS, RESERVED_SIGNALS_BYTES = 1_000, 16 * MIB
+"""How far the signals that a run may be waiting for can exceed the limits of its mailbox."""
 
 
 class WaitHandler(OpHandler):
@@ -240,16 +242,32 @@ def next_signal(
     sender: str,
 ) -> SignalReceived:
     """Return the record of a new signal. Raises `CommandRefusal` if too many are unread."""
-    if signals.unread_count() >= UNREAD_SIGNALS_MAX:
-        error = Backlogged(
-            f"run {run.key} has {UNREAD_SIGNALS_MAX} unread signals; it must read some first"
-        )
-        raise CommandRefusal(error, run.last_ticket)
-    if signals.unread_bytes + len(payload) > UNREAD_SIGNALS_BYTES_MAX:
-        size = f"{UNREAD_SIGNALS_BYTES_MAX // MIB} MiB"
-        text = f"run {run.key} has {size} of unread signals; it must read some first"
+    count, size_bytes = signals.unread_count(), signals.unread_bytes + len(payload)
+    is_full = count >= UNREAD_SIGNALS_MAX or size_bytes > UNREAD_SIGNALS_BYTES_MAX
+    if is_full and not _may_use_reserve(run, signals, name, count, size_bytes):
+        is_many = count >= UNREAD_SIGNALS_MAX
+        amount = UNREAD_SIGNALS_MAX if is_many else f"{UNREAD_SIGNALS_BYTES_MAX // MIB} MiB of"
+        text = f"run {run.key} has {amount} unread signals; it must read some first"
         raise CommandRefusal(Backlogged(text), run.last_ticket)
     return SignalReceived(signals.count + 1, name, signal_id, payload, core.log.now_us(), sender)
+
+
+def _may_use_reserve(
+    run: RunState, signals: Signals, name: str, count: int, size_bytes: int
+) -> bool:
+    """Return whether a full mailbox takes a signal, because the code may read it at once (SG-6).
+
+    Only code in memory knows what it waits for, and a sender in another run cannot wait for that.
+    """
+    if count >= UNREAD_SIGNALS_MAX + RESERVED_SIGNALS:
+        return False
+    if size_bytes > UNREAD_SIGNALS_BYTES_MAX + RESERVED_SIGNALS_BYTES:
+        return False
+    unread, program = len(signals.unread.get(name, ())), run.live_program
+    if program is None:
+        return not unread
+    waits = (wait for wait in signals.waiting.get(name, ()) if wait.position in program.pending)
+    return handler_of(program, name) is not None or unread < sum(1 for _ in waits)
 
 
 def offer(core: Core, run: RunState, name: str) -> None:

@@ -231,6 +231,31 @@ async def test_a_run_with_too_many_unread_signals_refuses_more_until_it_reads() 
             await run.signal("other", 1)
 
 
+@pytest.mark.parametrize("is_loaded", [True, False], ids=["in memory", "paused"])
+@in_loop
+async def test_a_full_mailbox_takes_the_signal_for_which_its_run_waits(is_loaded: bool) -> None:
+    @workflow
+    async def order(ctx: Context) -> list[int]:
+        return [await ctx.wait_for("paid"), await ctx.wait_for("shipped")]
+
+    async with opened(order) as world:
+        run = await world.engine.start(order, "w")
+        await world.settle()
+        for i in range(UNREAD_SIGNALS_MAX):
+            world_signal(world, i)
+        if not is_loaded:
+            await run.pause()
+
+        await run.signal("paid", 1)
+        with pytest.raises(Backlogged):
+            await run.signal("flood", 2)
+        await run.resume()
+        await world.settle()
+        await run.signal("shipped", 3)
+
+        assert await run.result() == [1, 3]
+
+
 def world_signal(world: Any, i: int) -> None:
     """Signal without a wait for its ack: 10,000 of those are not this test's subject."""
     signal(world.core, "w", None, "flood", f"s{i}", b"1")
