@@ -62,6 +62,7 @@ class Links:
         "id_bytes",
         "is_due",
         "is_notice_posted",
+        "joined_by_source",
         "loaded_to",
         "longest_gap_us",
         "must_end_first",
@@ -98,6 +99,8 @@ class Links:
         self.cancelled: set[int] | None = None
         """The positions of the copied children and starts whose cancellation has its receipt
         (CH-5)."""
+        self.joined_by_source: set[int] | None = None
+        """In a fork, the positions of the calls whose runs its source had only joined (CH-5)."""
         self.must_end_first: set[str] | None = None
         """The IDs of the inherited children with that mark, until any call has their end (CH-12).
         On a worker, a look-up may get it before the inherited link does."""
@@ -171,6 +174,9 @@ class Links:
         self.id_bytes -= self.reserved.pop(record.position, 0)
         call = self.unsent.pop(record.position)
         assert isinstance(call, ChildScheduled), "only a child is started"
+        if call.close_policy == ClosePolicy.UNOWNED:
+            self.joined_by_source = self.joined_by_source or set()
+            self.joined_by_source.add(call.position)
         policy = call.close_policy if record.is_new else ClosePolicy.UNOWNED
         link = ChildLink(
             call.origin, call.position, call.target, record.ordinal, policy, record.is_next

@@ -27,6 +27,7 @@ from fusee.record.kinds import (
     ChildReopened,
     ChildScheduled,
     ChildStarted,
+    ClosePolicy,
     Completed,
     CompletionStarted,
     Controlled,
@@ -165,13 +166,17 @@ def detached(copy: Sequence[AnyRecord], ordinal: int) -> Scan[list[AnyRecord]]:
     """Return a copy for run `ordinal` of another ID, which owns nothing of its source (RE-9).
 
     It waits for the source's children like any other run that has attached itself to them. Their
-    calls get the origin 0, so that it looks at them when it is loaded (CH-5).
+    calls get the origin 0, so that it looks at them when it is loaded (CH-5). The call of a run
+    that the source had only joined gets the policy `UNOWNED`.
     """
     others = without_operations(copy)
     started = {record.position for record in others if isinstance(record, ChildStarted)}
+    joined = _only_joined(others)
     kept: list[AnyRecord] = []
     for index, record in enumerate(copy):
-        if isinstance(record, ChildScheduled | MessageScheduled):
+        if isinstance(record, ChildScheduled) and record.position in joined:
+            kept.append(replace(record, origin=0, close_policy=ClosePolicy.UNOWNED))
+        elif isinstance(record, ChildScheduled | MessageScheduled):
             kept.append(replace(record, origin=0 if record.position in started else ordinal))
         elif isinstance(record, ChildStarted):
             kept.append(replace(record, is_new=False))
@@ -180,6 +185,23 @@ def detached(copy: Sequence[AnyRecord], ordinal: int) -> Scan[list[AnyRecord]]:
         if ends_piece(index):
             yield
     return kept
+
+
+def _only_joined(records: Sequence[AnyRecord]) -> set[int]:
+    """Return the positions of the calls that wait for a run which their chain has not started.
+
+    A look-up finds only children, and a call with the origin 0 was judged by an earlier fork.
+    """
+    calls = {one.position: one for one in records if isinstance(one, ChildScheduled)}
+    receipts = [(calls[one.position], one) for one in records if isinstance(one, ChildStarted)]
+    inherited = (one.children for one in records if isinstance(one, ChildrenInherited))
+    owned = {(link.workflow_id, link.ordinal) for links in inherited for link in links}
+    owned.update((call.target, receipt.ordinal) for call, receipt in receipts if receipt.is_new)
+    return {
+        call.position
+        for call, receipt in receipts
+        if call.origin and not call.is_lookup and (call.target, receipt.ordinal) not in owned
+    }
 
 
 def with_last_turn_at(copy: Sequence[AnyRecord], now_us: int) -> list[AnyRecord]:

@@ -81,6 +81,8 @@ class WatchChild(Message, frozen=True, tag="watch"):
     child: int
     is_next: bool = False
     """The call waits for the chain that follows that of `child` (QU-13)."""
+    is_joined: bool = False
+    """The sender is a fork whose source had not started that run. Earlier releases ignore this."""
 
 
 class ClosePolicyDue(Message, frozen=True, tag="close"):

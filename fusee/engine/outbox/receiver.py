@@ -412,7 +412,8 @@ def _watch_copied(core: Core, workflow_id: str, message: WatchChild) -> Receipt:
     if outcome is not None:
         return Receipt(outcome=outcome)
     assert isinstance(child, RunState), "only an open run has no result"
-    if message.sender.ordinal == 0 and state_of(child).cancel is not None:
+    is_of_source = message.sender.ordinal == 0 and not message.is_joined
+    if is_of_source and state_of(child).cancel is not None:
         return ACCEPTED  # A fork still gets the result of a child that its source has cancelled.
     return Receipt(ordinal=child.ordinal, parent=child.facts().parent)
 

@@ -22,7 +22,13 @@ from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.closing import close_policy_for, result_for
 from fusee.engine.outbox.messages import ReopenChild, WatchChild, size_of
 from fusee.engine.outbox.reopening import note_notified, notice_of
-from fusee.engine.outbox.requests import admit, message_for, take_receipt, take_watch_receipt
+from fusee.engine.outbox.requests import (
+    admit,
+    message_for,
+    take_receipt,
+    take_watch_receipt,
+    watch_of,
+)
 from fusee.record.kinds import ChildLink, ChildScheduled, MessageScheduled, OpKind, OpRef, Status
 
 if TYPE_CHECKING:
@@ -105,8 +111,7 @@ class RemoteOutbox:
         while links.unchecked:
             key = links.unchecked.pop()
             if (link := links.children.get(key)) is not None:
-                watch = WatchChild(OpRef(run.workflow_id, *key), link.ordinal, link.is_next)
-                self._post(link.workflow_id, _Entry(run, links, watch, False))
+                self._post(link.workflow_id, _Entry(run, links, watch_of(run, link), False))
         newest_first = reversed(links.unsent.values())
         calls = list(takewhile(lambda call: call.position > links.posted_to, newest_first))
         for call in reversed(calls):

@@ -33,6 +33,7 @@ from fusee.engine.runs.control import state_of
 from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import (
     SCHEDULED_REUSE_GIVEN,
+    ChildLink,
     ChildScheduled,
     ChildStarted,
     ClosePolicy,
@@ -269,12 +270,18 @@ def _record(core: Core, run: RunState, records: list[AnyRecord]) -> None:
 # ---------------------------------------------------------------- after a reset
 
 
+def watch_of(run: RunState, link: ChildLink) -> WatchChild:
+    """Return the message that looks up a child which a reset has copied."""
+    is_joined = link.position in (links_of(run).joined_by_source or ())
+    sender = OpRef(run.workflow_id, link.origin, link.position)
+    return WatchChild(sender, link.ordinal, link.is_next, is_joined)
+
+
 def check_reattached(core: Core, run: RunState, key: LinkKey) -> None:
     """Look up a child in this engine that a reset has copied (CH-5)."""
     link = links_of(run).children.get(key)
     if link is not None:
-        message = WatchChild(OpRef(run.workflow_id, *key), link.ordinal, link.is_next)
-        receipt = receive(core, link.workflow_id, message, Delivery(is_repeat=False))
+        receipt = receive(core, link.workflow_id, watch_of(run, link), Delivery(is_repeat=False))
         take_watch_receipt(core, run, key, receipt)
 
 
