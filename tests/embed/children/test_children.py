@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -221,7 +222,9 @@ def test_a_parent_parks_while_it_waits_for_a_result_and_for_a_cleanup() -> None:
 def test_on_cancel_says_whether_to_ask_the_child_and_wait(on_cancel: Any, status: str) -> None:
     @fusee.workflow
     async def parent(ctx: fusee.Context) -> None:
-        ctx.options(on_cancel=on_cancel, close_policy="abandon").child(waiter, "c").cancel()
+        child = ctx.options(on_cancel=on_cancel, close_policy="abandon").child(waiter, "c")
+        await ctx.sleep("1s")
+        child.cancel()
 
     async def scenario(sim: Simulator) -> None:
         await sim.engine.run(parent, "p")
@@ -234,13 +237,20 @@ def test_on_cancel_says_whether_to_ask_the_child_and_wait(on_cancel: Any, status
 
 def test_outcome_gives_the_result_of_a_child_that_finished_despite_the_cancel() -> None:
     @fusee.workflow
+    async def stubborn(ctx: fusee.Context) -> int:
+        with suppress(asyncio.CancelledError):
+            await ctx.wait_for(go)
+        return 8
+
+    @fusee.workflow
     async def parent(ctx: fusee.Context) -> tuple[int, str]:
-        quick, slow = ctx.child(double, "a", 4), ctx.child(waiter, "b")
+        quick, slow = ctx.child(stubborn, "a"), ctx.child(waiter, "b")
+        await ctx.sleep("1s")
         quick.cancel()
         slow.cancel()
         return await quick.outcome(), await error_of(slow.outcome())
 
-    returns(parent, (8, "WorkflowCancelled"))
+    returns(parent, (8, "WorkflowCancelled"), stubborn)
 
 
 def test_a_failure_in_a_task_group_cancels_the_other_children() -> None:

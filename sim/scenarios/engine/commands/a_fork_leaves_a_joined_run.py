@@ -7,8 +7,8 @@ from sim.scenarios import ScenarioFailed
 def play(play: ModelHarness) -> None:
     async def story() -> None:
         await play.start("b", play.guarded(play.idle(), play.idle()))
-        child = play.child("b", [play.step()], "withdraw", on_conflict="use_existing")
-        await play.start("a", child | {"us": 10_000}, play.step())
+        child = play.child("b", [play.step()], "await", on_conflict="use_existing")
+        await play.start("a", play.do("timeout", us=10_000, body=[child]), play.step())
         await play.world.sleep(0.1)
         await play.send(play.calls.control("cancel", "b", 1))
         fork = play.calls.fork("a/1", to=4, reapply="all", repeat_effects=True)

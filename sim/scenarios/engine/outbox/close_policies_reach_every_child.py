@@ -26,7 +26,8 @@ class Family:
 
         @fusee.workflow(retention="1m")
         async def head(ctx: Context, count: int) -> None:
-            children = [ctx.child(member, f"m{n}") for n in range(count)]
+            view = ctx.options(close_policy="terminate")
+            children = [view.child(member, f"m{n}") for n in range(count)]
             await children[-1].started()
 
         self.head = head

@@ -37,7 +37,7 @@ class Echoes:
         @fusee.workflow
         async def caller(ctx: Context) -> int:
             first, second = ctx.child(echo, "first"), ctx.child(echo, "second")
-            ctx.child(echo, "third")
+            ctx.options(close_policy="terminate").child(echo, "third")
             second.cancel()
             await first.signal(word, self.text)
             return len(await first)
