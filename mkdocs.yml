@@ -168,6 +168,7 @@ nav:
           - docs/reference/search.md
           - docs/reference/interceptors.md
           - docs/reference/testing.md
+          - docs/reference/mistakes.md
           - docs/reference/changing-code.md
           - docs/reference/sync.md
           - docs/reference/database.md
@@ -224,6 +225,7 @@ nav:
           - docs/internals/encryption.md
           - docs/internals/journal.md
           - docs/internals/diagnostics.md
+          - docs/internals/guards.md
           - docs/internals/steps.md
           - docs/internals/remote-steps.md
           - docs/internals/queues.md

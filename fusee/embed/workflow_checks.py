@@ -13,12 +13,14 @@ if TYPE_CHECKING:
 
 
 def check_workflows(registry: Registry, diagnostics: Tracker) -> None:
-    """Log the mistakes in the source of each workflow, and note them for the loader of its runs."""
+    """Install the guards, log the mistakes in the workflows' source, and note those for runs."""
     if is_host() or registry.is_empty:
         return
-    if diagnostics.policy.actions.get("unsafe-workflow-code") != "ignore":
-        from fusee.lint.registered import mistakes_of  # A client without workflows never needs it.
+    from fusee.guards.install import install_guards  # A client without workflows needs neither.
+    from fusee.lint.registered import mistakes_of
 
+    install_guards()
+    if diagnostics.policy.actions.get("unsafe-workflow-code") != "ignore":
         registry.mistakes = mistakes_of(registry)
         for finding in registry.mistakes.values():
             emit(diagnostics.note(finding))

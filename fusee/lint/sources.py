@@ -49,6 +49,13 @@ def _files_below(root: Path) -> Iterator[Path]:
                 yield Path(directory, name)
 
 
+def is_ignored_in(line: str, rule: str) -> bool:
+    """Return whether a line has a comment that turns a rule off."""
+    if (comment := _IGNORE_COMMENT.search(line)) is None:
+        return False
+    return not comment[1] or rule in re.split(r"[,\s]+", comment[1].lower())
+
+
 class Module:
     """One parsed file.
 
@@ -57,14 +64,15 @@ class Module:
         SyntaxError, ValueError, RecursionError: The file is not valid Python.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, text: str | None = None) -> None:
+        """Without a `text`, this reads the file."""
         self.path = path
         self.parts = Path(os.path.abspath(path)).with_suffix("").parts
         """The absolute path without its suffix. An import name matches the end of it."""
         self._package = self.parts[:-1]
         if self.parts[-1] == "__init__":
             self.parts = self._package
-        text = decode_source(path.read_bytes())
+        text = decode_source(path.read_bytes()) if text is None else text
         self.lines = text.split("\n")
         with warnings.catch_warnings(action="ignore"):  # For example, invalid escape sequences.
             self.tree = ast.parse(text, str(path))
@@ -106,11 +114,8 @@ class Module:
 
     def is_ignored(self, node: ast.expr, rule: str) -> bool:
         """Return whether a comment on the node's first or last line turns a rule off."""
-        for line in {node.lineno, node.end_lineno or node.lineno}:
-            comment = _IGNORE_COMMENT.search(self.lines[line - 1])
-            if comment and (not comment[1] or rule in re.split(r"[,\s]+", comment[1].lower())):
-                return True
-        return False
+        lines = (node.lineno, node.end_lineno or node.lineno)
+        return any(is_ignored_in(self.lines[line - 1], rule) for line in lines)
 
     def column_of(self, node: ast.expr) -> int:
         """Return the node's column in characters. The syntax tree counts UTF-8 bytes."""

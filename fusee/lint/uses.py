@@ -59,12 +59,23 @@ def reads_of_variable(function: WorkflowFunction, name: str) -> list[ast.Name] |
     return [one for one in names if one.id == name and isinstance(one.ctx, ast.Load)]
 
 
-def is_only_logged(function: WorkflowFunction, node: ast.AST, depth: int = _VARIABLES_MAX) -> bool:
-    """Return whether a value reaches nothing but the log, or a call that a replay skips."""
+def is_only_logged(
+    function: WorkflowFunction,
+    node: ast.AST,
+    depth: int = _VARIABLES_MAX,
+    *,
+    may_return: bool = False,
+) -> bool:
+    """Return whether a value reaches nothing but the log, or a call that a replay skips.
+
+    With `may_return`, the function may also return it.
+    """
     is_passed_on = False
     while not isinstance(node, ast.stmt):
         inner, node = node, function.parent(node)
         if is_log_call(function, node):
+            return True
+        if may_return and (isinstance(node, ast.Return) or node is function.scope):
             return True
         if isinstance(node, ast.stmt):
             break
@@ -74,8 +85,22 @@ def is_only_logged(function: WorkflowFunction, node: ast.AST, depth: int = _VARI
             is_passed_on |= not function.dotted_name(node.func).startswith("builtins.")
     if isinstance(node, ast.Expr):
         return _is_live_only(function, node)
+    if isinstance(node, ast.If):
+        return not is_passed_on and _only_logs(function, node)
     reads = None if is_passed_on or not depth else reads_of(function, node)
-    return bool(reads) and all(is_only_logged(function, one, depth - 1) for one in reads or ())
+    return bool(reads) and all(
+        is_only_logged(function, one, depth - 1, may_return=may_return) for one in reads or ()
+    )
+
+
+def _only_logs(function: WorkflowFunction, branch: ast.If) -> bool:
+    """Return whether a condition decides only what is logged."""
+    return all(
+        isinstance(one, ast.Expr)
+        and is_log_call(function, one.value)
+        and not any(isinstance(part, ast.Await) for part in ast.walk(one))
+        for one in (*branch.body, *branch.orelse)
+    )
 
 
 def _is_live_only(function: WorkflowFunction, statement: ast.Expr) -> bool:

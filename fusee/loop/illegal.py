@@ -22,6 +22,8 @@ _STDLIB = os.path.dirname(os.__file__) + os.sep
 _FUSEE = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 _INSTALLED = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}")
 
+REFUSED_IO = "fusee.refused_io"
+"""The audit event with which the guard of effects can hold a run before such a call fails it."""
 _TO_A_STEP = "move it into ctx.step(...)"
 _NOT_YOURS = "the run's loop belongs to the engine"
 _DURABLE_AGENTS = {
@@ -80,6 +82,15 @@ def refuse(what: str, remedy: str = _TO_A_STEP) -> NoReturn:
     raise IllegalInWorkflow(f"{what} in workflow code{f' at {line}' if line else ''}; {remedy}")
 
 
+def _io_refusal(what: str) -> Callable[..., NoReturn]:
+    def refused(loop: IllegalCalls, *args: Any, **kwargs: Any) -> NoReturn:
+        caller = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
+        sys.audit(REFUSED_IO, caller, what, _TO_A_STEP + _agent_hint())
+        loop.refuse_call(what, _TO_A_STEP)
+
+    return refused
+
+
 def _refusal(what: str, remedy: str = _TO_A_STEP) -> Callable[..., NoReturn]:
     def refused(loop: IllegalCalls, *args: Any, **kwargs: Any) -> NoReturn:
         loop.refuse_call(what, remedy)
@@ -88,9 +99,9 @@ def _refusal(what: str, remedy: str = _TO_A_STEP) -> Callable[..., NoReturn]:
 
 
 _thread: Any = _refusal("a thread")
-_socket: Any = _refusal("socket I/O")
-_resolver: Any = _refusal("name resolution")
-_subprocess: Any = _refusal("a subprocess")
+_socket: Any = _io_refusal("socket I/O")
+_resolver: Any = _io_refusal("name resolution")
+_subprocess: Any = _io_refusal("a subprocess")
 _pipe: Any = _refusal("pipe I/O")
 _signal: Any = _refusal("a signal handler")
 _run_control: Any = _refusal("turning the loop", _NOT_YOURS)

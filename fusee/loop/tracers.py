@@ -34,13 +34,15 @@ _DEBUGGER_ENTRIES = ("__return__", "__pydevd_ret_val_dict")
 """The keys under which pdb and pydevd put return values into `f_locals`. Such entries have a dict
 of their own, which a scan cannot follow back to a frame that has not ended."""
 _MONITORING_TOOLS = range(6)
+OWN_TOOL = "fusee"
+"""The name under which the guards use `sys.monitoring`. They keep no object of a run."""
 
 
 def is_traced() -> bool:
     """Return whether a tracer watches this thread, or pdb may still hold objects of it."""
     if sys.gettrace() is not None or sys.getprofile() is not None:
         return True
-    if any(map(sys.monitoring.get_tool, _MONITORING_TOOLS)):
+    if not {None, OWN_TOOL}.issuperset(map(sys.monitoring.get_tool, _MONITORING_TOOLS)):
         return True
     # `continue` without breakpoints ends the tracing, but pdb keeps the variables of its last stop.
     # It leaves its trace function on the outermost frame, unless it is that frame's caller.

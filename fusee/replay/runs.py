@@ -31,6 +31,7 @@ from fusee.engine.runs.run_state import FinishedRun, Hold, RunState, records_of
 from fusee.engine.scheduler import RunScheduler
 from fusee.engine.turns.accepted_inputs import Refusal
 from fusee.executor.finding_router import FindingRouter
+from fusee.guards.install import install_guards
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from fusee.journal.control import read_control
@@ -210,6 +211,7 @@ class Replay:
     def hooks(self) -> Generator[None]:
         """Prepare the thread for workflow code. No other code may run on it within the block."""
         install_run_semantics()
+        install_guards()
         hooks = AsyncgenHooks()
         hooks.ensure()
         try:

@@ -23,6 +23,7 @@ from fusee.record.codec.signature import UNVALIDATED_RELEASE
 from fusee.record.kinds import Started, as_unchecked, without_mark
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation, OlderActivation
+from fusee.sdk.new_code import executes_new_code
 from fusee.sdk.ops.children import is_workflow
 
 if TYPE_CHECKING:
@@ -51,17 +52,6 @@ def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
         f"(registered versions: {versions}); open the engine with that version",
         is_expected=registry.is_empty,  # For example, a command that only sends a signal.
     )
-
-
-def _is_held_for(mistake: Finding, run: RunState, machine: Machine) -> bool:
-    """Return whether a mistake in its workflow's source holds a run, before any code executes.
-
-    A run that has begun may have recorded the mistake already. It is held only if another build
-    has recorded its last turn, and that build had to pass this check too.
-    """
-    is_deployed = run.has_new_build and machine.facts.format_level >= FormatLevel.CHECKED_CODE
-    is_new = not machine.replaying or is_deployed
-    return is_new and run.is_open and machine.policy.stops(mistake.code)
 
 
 class Loader:
@@ -96,9 +86,9 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
-        if self._registry.mistakes:
+        if self._registry.mistakes and executes_new_code(run, machine):
             mistake = self._registry.mistakes.get(workflow)
-            if mistake is not None and _is_held_for(mistake, run, machine):
+            if mistake is not None and machine.policy.stops(mistake.code):
                 return Hold(detailed("diagnostic", mistake.code), stop_text(mistake))
         kind = Activation
         if facts.format_level < NEWEST_CODEC_LEVEL:

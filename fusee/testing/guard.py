@@ -4,9 +4,8 @@ These would behave differently each time a seed runs. Calls that go through the 
 rejected there (`fusee.testing.world.host_loop`). This module catches the rest:
 
 - Python's audit events report sockets, processes, threads and sleeps.
-- The clocks of `time` and `datetime` (`datetime_guard.py`) are replaced. They reject callers
-  outside the standard library, Fusee and installed packages. A function that was imported by name
-  earlier (`from time import time`) is not replaced.
+- `fusee.guards` reports reads of clocks. Callers outside the standard library, Fusee and installed
+  packages are rejected. The engine itself judges how workflow code reads the wall clock.
 
 Only the simulation's own thread is guarded, because test timeouts run in other threads. Django may
 connect to its test database.
@@ -14,41 +13,26 @@ connect to its test database.
 
 from __future__ import annotations
 
-import functools
 import os
 import signal
 import sys
-import time
 from contextlib import contextmanager
 from threading import current_thread, get_ident, main_thread
 from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from fusee.guards import call_sites
 from fusee.io.host import simulated
 from fusee.loop.illegal import user_line
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
-from fusee.testing import datetime_guard
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
+    from types import FrameType
 
-_CLOCKS = (
-    "time",
-    "time_ns",
-    "monotonic",
-    "monotonic_ns",
-    "perf_counter",
-    "perf_counter_ns",
-    "process_time",
-    "process_time_ns",
-    "thread_time",
-    "thread_time_ns",
-    "clock_gettime",
-    "clock_gettime_ns",
-)
-_CALENDARS = {"gmtime": 0, "localtime": 0, "ctime": 0, "asctime": 0, "strftime": 1}
-"""These read the clock unless they are given a time, as the argument with this index."""
+    from fusee.guards.reads import Read
+
 _EVENTS = {
     "_thread.start_new_thread": "a thread",
     "_thread.start_joinable_thread": "a thread",
@@ -105,11 +89,12 @@ class Guard:
                 "a simulator cannot run inside another simulator: let the first one finish"
             )
         _install_hook()
+        call_sites.observe(_on_read)
         self._thread = get_ident()
         _guards.append(self)
         simulated.THREADS.add(self._thread)
         try:
-            with _replaced(), datetime_guard.watched(_on_read), _alarm_heard(interrupt):
+            with _alarm_heard(interrupt):
                 yield
         finally:
             _guards.remove(self)
@@ -123,22 +108,6 @@ class Guard:
             yield
         finally:
             self.paused -= 1
-
-
-@contextmanager
-def _replaced() -> Generator[None]:
-    """Replace the functions that raise no audit event with guarded ones."""
-    real: list[tuple[Any, str, Any]] = [
-        (time, name, getattr(time, name)) for name in (*_CLOCKS, *_CALENDARS) if hasattr(time, name)
-    ]
-    ours = [_clock(name, clock) for _, name, clock in real]
-    for (owner, name, _), function in zip(real, ours, strict=True):
-        setattr(owner, name, function)
-    try:
-        yield
-    finally:
-        for owner, name, function in real:
-            setattr(owner, name, function)
 
 
 @contextmanager
@@ -199,7 +168,7 @@ def not_simulated(what: str) -> NoReturn:
 def _instead(what: str) -> str:
     if what == "time.sleep()":
         return "use `await ctx.sleep(...)`"
-    is_clock = what.startswith(("time.", "datetime."))
+    is_clock = what.startswith("time.")
     return "use ctx.now()" if is_clock else "it would make replays differ, so remove it"
 
 
@@ -224,28 +193,17 @@ def _is_django_connecting() -> bool:
     return any(frame.f_globals.get("__name__") == _DJANGO_BACKEND for frame, _ in frames)
 
 
-@functools.lru_cache(maxsize=64)  # Every seed needs the same wrappers.
-def _clock(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
-    index = _CALENDARS.get(name)
-
-    @functools.wraps(real)
-    def clock(*args: Any) -> Any:
-        if index is None or len(args) <= index or args[index] is None:
-            _on_read(f"time.{name}", sys._getframe(1).f_code.co_filename)  # pyright: ignore[reportPrivateUsage]
-        return real(*args)
-
-    # Like a builtin, it must not bind as a method: log formatters set `converter = time.gmtime`.
-    return staticmethod(clock)
-
-
-def _on_read(clock: str, path: str) -> None:
-    """Reject a clock read if the code in `path` is the user's."""
-    if _guards and _guards[0].watches and not _is_ours(path):
-        not_simulated(f"{clock}()")
+def _on_read(read: Read, frame: FrameType) -> None:
+    """Reject a read of a clock by the user's code."""
+    if not _guards or not _guards[0].watches or read.kind == "randomness":
+        return
+    is_allowed = read.kind == "clock" or read.name.startswith("time.perf_counter")
+    if not (is_allowed and in_workflow_code()) and not _is_ours(frame.f_code.co_filename):
+        not_simulated(f"{read.name}()")
 
 
 def _is_ours(path: str) -> bool:
-    """Whether a file belongs to the interpreter, to Fusee or to an installed package."""
-    if path.startswith((_STDLIB, _FUSEE, "<frozen")):
+    """Whether code is generated, or belongs to Python, to Fusee or to an installed package."""
+    if path.startswith((_STDLIB, _FUSEE, "<frozen", "<string", "<attrs")):
         return True
     return any(part in path for part in _INSTALLED)

@@ -149,8 +149,8 @@ class Killer:
 @fusee.workflow
 async def conversation(ctx: fusee.Context, application: str):
     directory = Path(os.environ[DIRECTORY_VARIABLE])
-    (directory / "new-pid").write_text(str(os.getpid()))
-    (directory / "new-pid").replace(directory / "pid")
+    (directory / "new-pid").write_text(str(os.getpid()))  # fusee: ignore[io]
+    (directory / "new-pid").replace(directory / "pid")  # fusee: ignore[io]
     return await sys.modules[application].converse(ctx)
 
 

@@ -177,8 +177,10 @@ async def test_an_interrupted_step_gets_its_recorded_input_after_the_code_has_ch
     agent = durable(scripted([("pay", {})], seen=seen), tools=[pay], deps_type=Deps)
 
     def version(prompt):
+        request = uuid4()
+
         async def converse(ctx):
-            return (await agent.run(prompt, deps=Deps(uuid4()))).output
+            return (await agent.run(prompt, deps=Deps(request))).output
 
         return converse
 

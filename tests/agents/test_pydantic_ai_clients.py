@@ -38,7 +38,7 @@ from tests.agents.pydantic_ai_worlds import (
     steps_of,
     workflow_of,
 )
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 pytestmark = pytest.mark.usefixtures("no_warning_is_logged")
 tokens = fusee.Stream[str]("tokens")
@@ -421,9 +421,13 @@ async def test_no_file_holds_the_conversation_of_an_engine_with_a_key(key, tmp_p
 @in_loop
 async def test_an_agent_without_the_capability_does_not_reach_its_model():
     async with served() as (server, model):
-        error, _ = await outcome_of(Agent(model))
+        chat = workflow_of(Agent(model))
+        async with fusee.Engine.open(":memory:", workflows=[chat], strict=True) as engine:
+            run = await engine.start(chat, "chat")
+            info = await until(run.describe, lambda info: info.held or info.status != "running")
 
-    assert isinstance(error, fusee.IllegalInWorkflow)
+    assert info.held == "diagnostic:effect-in-workflow"
+    assert "give the agent FuseeDurability()" in info.held_text
     assert server.requests == []
 
 

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, WorkflowFailed, workflow
-from fusee.testing import Faults, NotSimulated, Simulator, datetime_guard
+from fusee.testing import Faults, NotSimulated, Simulator
 
 
 def clock(name: str, owner: Any = time) -> Callable[[], Any]:
@@ -36,6 +36,7 @@ acts: dict[str, Callable[[], Any]] = {
     "os.system": lambda: os.system("true"),
     "time.sleep()": lambda: time.sleep(0),
     "time.time()": clock("time"),
+    "a clock by another name": lambda: time_by_name(),  # noqa: PLW0108 - a call site of its own
     "time.time_ns()": clock("time_ns"),
     "time.monotonic()": clock("monotonic"),
     "time.perf_counter()": clock("perf_counter"),
@@ -54,7 +55,8 @@ acts: dict[str, Callable[[], Any]] = {
 SAID = {
     "a name": "a socket",
     "os.system": "a subprocess",
-    "datetime.today()": "time.time()",  # Which it asks.
+    "datetime.today()": "date.today()",
+    "a clock by another name": "time.time()",
 }
 
 
@@ -137,8 +139,7 @@ def test_a_workflow_that_swallows_the_refusal_does_not_hide_it() -> None:
 @pytest.mark.parametrize(
     ("what", "instead"),
     [
-        ("time.time()", "use ctx.now()"),
-        ("datetime.now()", "use ctx.now()"),
+        ("time.monotonic()", "use ctx.now()"),
         ("time.sleep()", "await ctx.sleep"),
         ("a socket", "step"),
     ],
@@ -162,13 +163,11 @@ def test_the_scenario_is_told_to_ask_the_simulator() -> None:
         Simulator([steps]).run(scenario)
 
 
-def test_clocks_are_back_afterwards_and_sockets_work() -> None:
-    clocks = {name: getattr(time, name) for name in ("time", "monotonic", "perf_counter_ns")}
-
+def test_clocks_and_sockets_work_afterwards() -> None:
     with pytest.raises(AssertionError):
         Simulator([steps]).run(asking(steps, "time.time()"))
 
-    assert {name: getattr(time, name) for name in clocks} == clocks
+    assert acts["time.time()"]() > 0
     socket.socket().close()
     thread = threading.Thread(target=int)
     thread.start()
@@ -198,33 +197,14 @@ def test_other_threads_are_not_watched() -> None:
     assert len(went) == 1
 
 
-def test_what_cannot_be_seen_is_known() -> None:
-    """The limit that docs/reference/testing.md tells of: a clock bound by name."""
-    seen: list[object] = []
-
-    async def scenario(sim: Simulator) -> None:
-        seen.append(time_by_name())
-
-    Simulator([steps]).run(scenario)
-
-    assert len(seen) == 1
+def test_workflow_code_may_measure_a_duration() -> None:
+    Simulator([itself]).run(asking(itself, "time.perf_counter()"))
 
 
-def test_who_reads_the_date_is_told_of_and_gets_the_real_one() -> None:
-    class Stamp(datetime.datetime):
-        """A class of one's own, as libraries have."""
-
-    before = datetime.datetime.__dict__["now"]
-    read: list[tuple[str, str]] = []
-    began = datetime.datetime.now(datetime.UTC)
-
-    with datetime_guard.watched(lambda clock, path: read.append((clock, path))):
-        moments = [Stamp.now(tz=datetime.UTC), Stamp.utcnow().replace(tzinfo=datetime.UTC)]
-
-    assert read == [("datetime.now", __file__), ("datetime.utcnow", __file__)]
-    assert [type(moment) for moment in moments] == [Stamp, Stamp]
-    assert all(began <= moment < began + datetime.timedelta(minutes=1) for moment in moments)
-    assert datetime.datetime.__dict__["now"] is before
+@pytest.mark.parametrize("what", ["time.time()", "datetime.now()"])
+def test_the_engine_holds_workflow_code_that_reads_the_wall_clock(what: str) -> None:
+    with pytest.raises(AssertionError, match=r"(?s)test_guard.py:\d+.*ctx.now.*clock-in-workflow"):
+        Simulator([itself], strict=True).run(asking(itself, what))
 
 
 def test_the_modules_of_a_cold_process_may_look_at_the_clock_while_they_are_imported() -> None:

@@ -16,6 +16,48 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
+        "clock-in-workflow",
+        "Workflow code reads the wall clock, itself or through a helper or a default factory. A"
+        " replay would get another time. A time that is only logged does not count.",
+        "Use `ctx.now()`, or end the line with `# fusee: ignore[clock]`.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="workflow",
+        languages=PYTHON,
+    ),
+    Diagnostic(
+        "random-in-workflow",
+        "Workflow code draws a random value or ID, itself or through a helper or a default factory."
+        " A replay would get another. A generator with a seed does not count.",
+        "Use `ctx.uuid4()` or `ctx.rng`, or a step for a secret. Or end the line with"
+        " `# fusee: ignore[randomness]`.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="workflow",
+        languages=PYTHON,
+    ),
+    Diagnostic(
+        "effect-in-workflow",
+        "Workflow code writes a file, connects or starts a process, and each replay would repeat"
+        " that. Logging and imports do not count.",
+        "Move the call into a step, or end its line with `# fusee: ignore[io]`.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="workflow",
+        languages=PYTHON,
+    ),
+    Diagnostic(
+        "unwatched-calls",
+        "Other tools of the process use all the IDs of `sys.monitoring` that Fusee can take. It"
+        " cannot see workflow code read the clock or draw a random value.",
+        "Remove one of those tools, or rely on `fusee check`.",
+        per="process",
+        languages=PYTHON,
+    ),
+    Diagnostic(
         "unawaited-failure",
         "An operation, a task or a callback has failed, and no code has awaited it. The run goes"
         " on as if it had succeeded.",

@@ -66,7 +66,7 @@ FORBIDDEN: list[Callable[[], Any]] = [
 @workflow
 async def tries(ctx: Context, index: int) -> str:
     try:
-        await FORBIDDEN[index]()
+        await FORBIDDEN[index]()  # fusee: ignore[io]
     except IllegalInWorkflow as error:
         return str(error)
     return "allowed"
@@ -88,10 +88,10 @@ def test_io_in_workflow_code_is_refused_and_named(index: int) -> None:
 
 
 @in_loop
-async def test_an_uncaught_refusal_fails_the_run_with_its_text() -> None:
+async def test_an_accepted_and_uncaught_refusal_fails_the_run_with_its_text() -> None:
     @workflow
     async def reads_a_socket(ctx: Context) -> None:
-        await socket()
+        await socket()  # fusee: ignore[io]
 
     async with opened(reads_a_socket) as world:
         with pytest.raises(fusee.WorkflowFailed, match="socket I/O|name resolution") as failed:

@@ -1,0 +1,1 @@
+"""The guards of workflow code: clocks, randomness and effects."""
