@@ -38,7 +38,7 @@ from tests.agents.pydantic_ai_worlds import (
     steps_of,
     workflow_of,
 )
-from tests.support.aio import in_loop, until
+from tests.support.aio import in_loop
 
 pytestmark = pytest.mark.usefixtures("no_warning_is_logged")
 tokens = fusee.Stream[str]("tokens")
@@ -421,13 +421,9 @@ async def test_no_file_holds_the_conversation_of_an_engine_with_a_key(key, tmp_p
 @in_loop
 async def test_an_agent_without_the_capability_does_not_reach_its_model():
     async with served() as (server, model):
-        chat = workflow_of(Agent(model))
-        async with fusee.Engine.open(":memory:", workflows=[chat], strict=True) as engine:
-            run = await engine.start(chat, "chat")
-            info = await until(run.describe, lambda info: info.held or info.status != "running")
+        error, _ = await outcome_of(Agent(model))
 
-    assert info.held == "diagnostic:effect-in-workflow"
-    assert "give the agent FuseeDurability()" in info.held_text
+    assert isinstance(error, fusee.IllegalInWorkflow)
     assert server.requests == []
 
 
