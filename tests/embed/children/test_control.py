@@ -106,7 +106,7 @@ def test_a_retried_parent_waits_for_its_retried_child() -> None:
 def test_a_replaced_parent_terminates_its_children_before_their_ids_are_started_again() -> None:
     @fusee.workflow
     async def parent(ctx: Context) -> None:
-        await ctx.child(waiter, "p-69").started()
+        await ctx.options(close_policy="terminate").child(waiter, "p-69").started()
 
     async def scenario(sim: Simulator) -> None:
         await sim.engine.start(spawner, "p", "terminate", 70)
