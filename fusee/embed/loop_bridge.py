@@ -226,7 +226,8 @@ class EngineThread:
         deadline = self._loop.time() + self._lock_timeout_s
         while True:
             try:
-                await self._engine.__aenter__()
+                # In a task of its own, because a stop cancels the task that has entered.
+                await asyncio.ensure_future(self._engine.__aenter__())
                 return
             except Exception as error:
                 if not is_in_use(error) or self._loop.time() >= deadline:

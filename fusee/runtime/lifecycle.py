@@ -41,6 +41,7 @@ from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.config import policy_of
+from fusee.runtime.engine_block import EngineBlock
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.run_limits import child_limits_of, journal_limits_of
@@ -128,6 +129,7 @@ class Runtime:
         self.diagnostics = Tracker(policy_of(config), environment.clock.wall_us)
         self._command_target = command_target
         self._has_admin = has_admin
+        self.block = EngineBlock(loop)
         self.stopped: BaseException | None = None
         self._assemble = assemble
         self.remote_versions = RemoteVersions()
@@ -421,6 +423,7 @@ class Runtime:
         self.controller.stop(error)
         if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
+        self.block.note_stop(self.stopped)
 
     def fail(self, error: BaseException) -> None:
         """Report that opening has failed in the background, after the application had started."""
@@ -428,6 +431,7 @@ class Runtime:
         LOGGER.critical("the engine could not be opened and its process should end: %r", error)
         if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
+        self.block.note_stop(error)
 
     def _interrupted(self, error: BaseException) -> None:
         """Ctrl-C or a signal handler's exit hit a step: drain; asyncio ends the program."""
