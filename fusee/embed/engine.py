@@ -251,9 +251,9 @@ class Engine(OpenableEngine):
             child_depth: How deeply children may be nested, including abandoned ones. Without it,
                 the limit is 64, and an abandoned child begins a new count.
             on_stop: What happens when the engine stops, for example after a failed write. With
-                "raise" (the default), waiting and later calls raise `EngineStopped`, `stopped` has
-                the cause, and the application should exit. "exit" ends the process at once with
-                code 70.
+                "raise" (the default), waiting and later calls raise `EngineStopped`, and `stopped`
+                has the cause. A second later, the body of `async with` ends with that error too.
+                "exit" ends the process at once with code 70.
             blocked_after: How long code may block the event loop before a warning shows its stack.
                 The default is 2 s; None turns the warning off.
             cluster: Makes this engine one replica of a group; see `Cluster`.
@@ -416,6 +416,7 @@ class Engine(OpenableEngine):
             raise
         if self._state.systemd is not None:
             self._state.systemd.report_ready()
+        self._state.runtime.block.enter()
         return self
 
     async def _open(self, runtime: Runtime) -> None:
@@ -437,7 +438,10 @@ class Engine(OpenableEngine):
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        stopped = self._state.runtime and self._state.runtime.block.leave(error)
         await self.close()
+        if stopped:
+            raise stopped from self.stopped
 
     def __enter__(self) -> Self:
         self.sync.open()
@@ -514,6 +518,7 @@ class Engine(OpenableEngine):
             drain: How long to wait for step functions. The default is the `drain` setting.
         """
         if self._state.runtime is not None:
+            self._state.runtime.block.release()
             if self._state.systemd is not None:
                 self._state.systemd.report_closing()
             try:

@@ -143,7 +143,10 @@ class Server:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        await self.close()
+        try:
+            await self.engine.__aexit__(kind, error, trace)
+        finally:
+            await self._listener.close()
 
     async def close(self) -> None:
         """End all sessions and close the directory. The workers wait for the next server."""
