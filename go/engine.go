@@ -8,7 +8,6 @@ import (
 	"os"
 	"time"
 
-	"fusee.invalid/fusee/internal/bridge"
 	"fusee.invalid/fusee/internal/wire"
 )
 
