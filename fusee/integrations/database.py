@@ -12,7 +12,6 @@ from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds, to_us
 from fusee.base.errors import ConfigError
-from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
 from fusee.client.deferred_starts import check_debounce
 from fusee.embed.calls import StartView
@@ -44,7 +43,6 @@ if TYPE_CHECKING:
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.retry import Duration, Retry
 
-LOGGER = logger("fusee.database")
 POLL_S = 0.1
 POSTGRESQL_POLL_S_MAX = 1.0
 """Programs for earlier releases may set a long `poll`, because a commit notified their relays."""
@@ -196,23 +194,12 @@ class BaseDatabase(StartView):
         _checked_id(workflow_id)
         typed = signal_of(signal)
         if signal_id is None and self._options.request_id is not None:
-            _warn_of_request_id(typed.name)
+            signal_id = hash128(f"{typed.name}\0{self._options.request_id}".encode()).hex()
         # An earlier run may have got the caller's ID from another call (DB-5).
         call_id = "" if signal_id is None else os.urandom(8).hex()
         signal_id = _new_id() if signal_id is None else check_id(signal_id, what="signal_id")
         payload = typed.encode(value)
         return SignalRequest(workflow_id, None, typed.name, payload, signal_id, call_id=call_id)
-
-
-@functools.lru_cache
-def _warn_of_request_id(signal: str) -> None:
-    LOGGER.diagnose_or_refuse(
-        "ignored-request-id",
-        "the option request_id applies only to starts, so a repeated call sends signal %r again;"
-        " pass signal_id to send it once",
-        signal,
-        error=ValueError,
-    )
 
 
 def _new_id() -> str:

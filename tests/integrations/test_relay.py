@@ -347,18 +347,23 @@ def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, 
 
 @on_sqlite
 @with_one_driver
-def test_a_request_id_for_a_signal_without_an_id_is_logged_once(app, caplog):
+@in_loop
+async def test_a_request_id_sends_the_signal_of_each_name_once(app):
+    @fusee.workflow
+    async def reads(ctx: Context) -> list[str]:
+        return [await ctx.wait_for(name) for name in ("paid", "packed", "paid")]
+
     once = app.db.options(request_id="r")
-    with app.engine.begin() as connection:
-        app.db.signal(connection, "a", "paid", 1)
-        once.signal(connection, "a", "paid", 1, signal_id="s")
-        assert not caplog.text
+    async with fusee.Engine.open(":memory:", workflows=[reads]) as engine:
+        run = await engine.start(reads, "a")
+        with app.engine.begin() as connection:
+            for name in ("paid", "packed", "paid"):
+                once.signal(connection, "a", name, "first")
+            app.db.signal(connection, "a", "paid", "second")
 
-        for _ in range(2):
-            once.signal(connection, "a", "paid", 1)
+        await app.db.relay(engine).drain()
 
-    assert caplog.text.count("pass signal_id") == 1
-    assert "[ignored-request-id]" in caplog.text
+        assert await run.result() == ["first", "first", "second"]
 
 
 @on_sqlite

@@ -38,15 +38,6 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
-        "ignored-request-id",
-        "A signal in the outbox has the option `request_id`, which applies only to starts. A"
-        " repeated call sends the signal again.",
-        "Pass `signal_id` instead.",
-        stops="call",
-        is_strict=True,
-        languages=PYTHON,
-    ),
-    Diagnostic(
         "outbox-row-late",
         "The relay has found a row of the outbox late, so later rows may have overtaken it.",
         "Check that row's run, if the order matters.",
