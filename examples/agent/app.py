@@ -42,7 +42,7 @@ async def open_chat(chat_id: UUID) -> None:
 @app.get("/chats/{chat_id}/events")
 async def read_chat(chat_id: UUID) -> EventSourceResponse:
     """Send the chat from its beginning, or from where the browser lost its connection."""
-    return EventSourceResponse(engine.get(chat, str(chat_id)), events, restarts="all")
+    return EventSourceResponse(engine.get(chat, str(chat_id)), events)
 
 
 @app.put("/chats/{chat_id}/questions/{question_id}", status_code=204)

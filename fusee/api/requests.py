@@ -1230,8 +1230,8 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
     """Leave out the encrypted data, because the caller has no key."""
     is_stored: bool = False
     """Return groups in place of entries. A worker decrypts them, because its server cannot."""
-    all_restarts: bool = False
-    """Also mark a reset in a stream that no step has written. An older release ignores this."""
+    all_restarts: bool = True
+    """An earlier release needs it to mark a reset in a stream that no step has written."""
     before_resets: bool = False
     """Begin before the resets and retries that lead to `ordinal`. An older release ignores this."""
 

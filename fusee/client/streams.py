@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from fusee.base.errors import Overloaded
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
-from fusee.base.logging import logger
 from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.latest import find_latest
 from fusee.engine.streams.read import MissingRun, find_page, is_chain, open_page
@@ -28,8 +27,6 @@ if TYPE_CHECKING:
     from fusee.engine.reports.page_types import ItemPage
     from fusee.engine.runs.run_table import RunTable
 
-LOGGER = logger("fusee")
-
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
     """Return the stored page that answers a request now. Raises `MissingRun` or `ValueError`."""
@@ -41,33 +38,11 @@ def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[
     workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
     if not request.is_latest:
         wanted = workflow_id, ordinal, stream, request.after, request.last
-        yield find_page(
-            table,
-            *wanted,
-            level=level,
-            all_restarts=request.all_restarts,
-            before_resets=request.before_resets,
-            on_unmarked=None if request.last else warn_of_void_items,
-        )
+        yield find_page(table, *wanted, level=level, before_resets=request.before_resets)
     elif stream is None:
         raise ValueError("the request for the newest item names no stream")
     else:
         yield from find_latest(table, workflow_id, ordinal, stream)
-
-
-def warn_of_void_items(workflow_id: str, ordinal: int, stream: str) -> None:
-    """Log that a reader has passed into a reset or a retry without its marker."""
-    LOGGER.diagnose(
-        "void-items",
-        "a reader of stream %r gets no restart marker for the items that the reset or retry %s/%d"
-        ' has taken back. If it must drop them, read with restarts="all" (all_restarts=true over'
-        " HTTP, --all-restarts on the command line)",
-        stream,
-        workflow_id,
-        ordinal,
-        subject=(workflow_id, ordinal, stream),
-        run_key=f"{workflow_id}/{ordinal}",
-    )
 
 
 def opened(page: ItemPage, table: RunTable, request: ReadItemsRequest) -> ItemPage:

@@ -256,8 +256,8 @@ class Run(Generic[R]):
             stream: The stream's definition, or its name.
             after: The offset of the last item that you have. The default, or 0, begins with the
                 first item of this run.
-            restarts: Whether to also yield a `StreamRestart` when a step begins again. With
-                `"all"`, a reset or a retry also has one if only workflow code has written so far.
+            restarts: Whether to also yield a `StreamRestart` when a step begins again, or a reset
+                or a retry takes items back. `"all"` means the same as True.
 
         Raises:
             RunNotFound: There is no such run, or a run with unread items was deleted.

@@ -105,7 +105,6 @@ class StreamReader(Generic[T_co]):
             ordinal,
             stream.name,
             after or 0,
-            all_restarts=restarts == "all",
             before_resets=True,
         )
         """The next request, or None once the chain has ended."""

@@ -74,9 +74,7 @@ async def read_entries(target: WebTarget, wanted: Read, codecs: Codecs) -> Page:
     if not 0 <= wanted.after <= OFFSET_MAX:
         raise ValueError(f"an offset must be from 0 to {OFFSET_MAX}, not {wanted.after}")
     name = check_name(wanted.stream, what="stream name")
-    request = ReadItemsRequest(
-        *_run_of(wanted), name, wanted.after, all_restarts=wanted.all_restarts
-    )
+    request = ReadItemsRequest(*_run_of(wanted), name, wanted.after)
     while True:
         page = await read_page(target, request, None)
         if page.entries or page.status:

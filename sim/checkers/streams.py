@@ -12,7 +12,7 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
 from fusee import StreamItem
@@ -57,7 +57,7 @@ class Cursor:
 
     workflow_id: str
     stream: str
-    has_restarts: bool | Literal["all"] = True
+    has_restarts: bool = True
     offset: int = 0
     markers: tuple[StreamRestart, ...] = field(default=(), repr=False)
     """The markers of resets that this reader has got."""
@@ -107,7 +107,6 @@ class ReaderChecker:
         markers = [marker for marker in cursor.markers if marker.ordinal == ordinal]
         for earlier in range(1, ordinal):
             entries = facts.entries.get(f"{cursor.workflow_id}/{earlier}", ())
-            has_steps = any(one.position and one.stream == cursor.stream for one in entries)
             for number, (stream, position, attempt, value) in enumerate(entries, 1):
                 if stream != cursor.stream or value is None:
                     continue
@@ -116,7 +115,7 @@ class ReaderChecker:
                 )
                 is_void = _is_taken_back(facts, cursor.workflow_id, item, ordinal, self.old_entries)
                 is_dropped = any(marker.voids(item) for marker in markers)
-                if is_void and (has_steps or cursor.has_restarts == "all") and not is_dropped:
+                if is_void and not is_dropped:
                     self._ledger.blame(f"{got}, and keeps {_short(item)}, which {run} takes back")
                 elif is_void is False and is_dropped:
                     self._ledger.blame(f"{got}, and has dropped {_short(item)}, which {run} keeps")

@@ -126,7 +126,7 @@ class StreamWorkload:
             raise Stuck(f"the runs {open_runs} do not end")
         await self._gateway.sleep(min(2.0, self._life_s / 2))
         cursors = [
-            Cursor(one, each.name, "all") for one in facts.newest if one.strip() for each in STREAMS
+            Cursor(one, each.name) for one in facts.newest if one.strip() for each in STREAMS
         ]
         await asyncio.gather(*(self.read(cursor, is_eager=True) for cursor in cursors))
 

@@ -28,7 +28,7 @@ async function sendEvents(id: string, request: IncomingMessage, response: Server
   const { signal } = closed;
   response.on("close", () => closed.abort());
   response.writeHead(200, { "content-type": "text/event-stream" }).write("retry: 500\n\n");
-  for await (const event of run.read(transcript, { after, restarts: "all", signal })) {
+  for await (const event of run.read(transcript, { after, signal })) {
     const hasRoom = response.write(`id: ${event.offset}\ndata: ${JSON.stringify(event)}\n\n`);
     if (!hasRoom) await once(response, "drain", { signal });
   }

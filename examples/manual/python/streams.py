@@ -59,7 +59,7 @@ async def chat(ctx: fusee.Context, question: str) -> None:
 # begin streams/restarts
 async def read_answer(engine: fusee.Engine) -> str:
     items: list[fusee.StreamItem[str]] = []
-    async for entry in engine.get(chat, "chat-1").read(tokens, restarts="all"):
+    async for entry in engine.get(chat, "chat-1").read(tokens):
         if isinstance(entry, fusee.StreamRestart):
             items = [item for item in items if not entry.voids(item)]
         else:

@@ -49,7 +49,7 @@ export const chat = workflow("chat", (ctx, question: string) =>
 // begin streams/restarts
 export async function readAnswer(engine: Client): Promise<string> {
   let items: (StreamEvent<string> & { type: "item" })[] = [];
-  for await (const event of engine.get(chat, "chat-1").read(tokens, { restarts: "all" })) {
+  for await (const event of engine.get(chat, "chat-1").read(tokens)) {
     if (event.type === "restart") items = items.filter((item) => !voids(event, item));
     else items.push(event);
   }

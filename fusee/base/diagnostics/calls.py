@@ -80,14 +80,6 @@ ENTRIES = (
         is_strict=True,
     ),
     Diagnostic(
-        "void-items",
-        "A reader of a stream has passed into a reset or a retry, and gets no marker for the"
-        " items that were taken back.",
-        "If the reader must drop those items, ask for all restarts.",
-        is_strict=True,
-        per="stream",
-    ),
-    Diagnostic(
         "dropped-reason",
         "A client without the key has taken an action, and its reason could not be encrypted. The"
         " action has no reason.",

@@ -12,7 +12,6 @@ import msgspec
 from fusee.admin.error_mapping import refusal_of
 from fusee.api.requests import OFFSET_MAX, ReadItemsRequest, ShowRequest
 from fusee.base.advice import RESTORE_EVERYTHING
-from fusee.base.errors import FuseeError
 from fusee.base.escapes import escape_json, escape_message
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.options import NAME, Seconds, output_option, run_argument, run_option
@@ -23,14 +22,13 @@ from fusee.cli.output import (
     print_json,
     print_note,
     print_tsv,
-    print_warning,
 )
 from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.client.marker_bounds import add_bounds
 from fusee.engine.reports.describe import status_word, text_of
-from fusee.record.items import offset_of, place_of
+from fusee.record.items import offset_of
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
@@ -64,7 +62,8 @@ _NAMES_SHOWN_MAX = 20
 @click.option(
     "--all-restarts",
     is_flag=True,
-    help="In JSON and TSV, also mark a reset or a retry if only workflow code has written.",
+    expose_value=False,
+    help="No effect: each reset and retry is marked.",
 )
 @target_options
 @output_option
@@ -75,7 +74,6 @@ def read(
     follow: bool,
     after: int,
     period_s: float,
-    all_restarts: bool,
     target: Target,
     output: str,
 ) -> None:
@@ -85,9 +83,7 @@ def read(
     """
 
     def ask(name: str, number: int | None) -> tuple[ReadItemsRequest, ItemPage]:
-        request = ReadItemsRequest(
-            name, number, stream, after, all_restarts=all_restarts or output not in (JSON, TSV)
-        )
+        request = ReadItemsRequest(name, number, stream, after)
         try:
             return request, target.call(request)
         except ValueError as error:  # The files have no such offset.
@@ -97,14 +93,8 @@ def read(
     if not (page.entries or page.has_more or after):
         _note_missing(target, request)
     printer, had_owner = _Printer(output), target.source == "owner"
-    is_warned = False
     try:
         while True:
-            if not is_warned and (is_warned := _lacks_marker(target, request, page)):
-                print_warning(
-                    "a reset or a retry has made earlier items void, and this output does not mark"
-                    " them; pass --all-restarts"
-                )
             printer.print_page(add_bounds(partial(_is_reset, target), request.workflow_id, page))
             if page.status or not (page.has_more or follow):
                 break
@@ -120,17 +110,6 @@ def read(
     finally:
         printer.end_line()
     print_files_notes(target)
-
-
-def _lacks_marker(target: Target, request: ReadItemsRequest, page: ItemPage) -> bool:
-    """Return whether a page passes into a later run, without a marker that `all_restarts` adds."""
-    if request.all_restarts or not request.after or page.ordinal <= place_of(request.after)[0]:
-        return False
-    try:
-        first = target.call(msgspec.structs.replace(request, all_restarts=True)).entries[:1]
-    except CommandFailed, FuseeError, OSError:
-        return False  # With --follow, the next request waits for an engine that has gone.
-    return first != page.entries[:1] and any(e.offset <= offset_of(e.ordinal, 0) for e in first)
 
 
 def _is_reset(target: Target, request: ShowRequest) -> bool:

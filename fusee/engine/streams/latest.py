@@ -98,7 +98,7 @@ class _Search:
         """Yield each position that a run's reset voids, with the offset after which it does."""
         steps = _ResumedSteps(self._table, self._id, ordinal)
         stored = self._stored_results(ordinal, newest)
-        for one in reset_markers(self._table, self._id, ordinal, self._stream, all_restarts=True):
+        for one in reset_markers(self._table, self._id, ordinal, self._stream):
             if one.position not in steps.after_reset and one.position not in stored:
                 yield one.position, one.void_after
             if one.code_void_after is not None:

@@ -30,7 +30,7 @@ from fusee.record.items import (
 from fusee.record.kinds import ItemsWritten, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from fusee.engine.runs.run_table import RunTable
     from fusee.record.encryption.turns import TurnCodec
@@ -63,15 +63,12 @@ def find_page(
     last: int = 0,
     *,
     level: int = NEWEST_LEVEL,
-    all_restarts: bool = False,
     before_resets: bool = False,
-    on_unmarked: Callable[[str, int, str], None] | None = None,
 ) -> ItemPage:
     """Return the next entries of a chain; see `ReadItemsRequest` for the arguments.
 
     `level` is the format level of the group. Raises `MissingRun`, and `ValueError` for an offset
-    that the chain has not given out. `on_unmarked` gets the ID, the ordinal and the stream of each
-    reset that has voided items for which this reader gets no marker.
+    that the chain has not given out.
     """
     if after:
         after = 0 if after == FIRST_RUN_START else after
@@ -102,14 +99,7 @@ def find_page(
         if status != Status.CONTINUED:
             # An older primary would refuse the offsets of all markers but the last (K-4).
             passed = after if level >= FormatLevel.VOID_ITEMS else offset_of(ordinal, -1)
-            markers = reset_markers(table, workflow_id, ordinal, stream, all_restarts=all_restarts)
-            if (
-                on_unmarked is not None
-                and stream is not None
-                and not (markers or all_restarts)
-                and reset_markers(table, workflow_id, ordinal, stream, all_restarts=True)
-            ):
-                on_unmarked(workflow_id, ordinal, stream)
+            markers = reset_markers(table, workflow_id, ordinal, stream)
             if markers := [one for one in markers if one.offset > passed][:MARKERS_MAX]:
                 return ItemPage(ordinal, markers[-1].offset, has_more=True, entries=markers)
     return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True)

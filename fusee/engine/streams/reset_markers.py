@@ -23,16 +23,14 @@ if TYPE_CHECKING:
 
 
 def reset_markers(
-    table: RunTable, workflow_id: str, ordinal: int, stream: str | None, *, all_restarts: bool
+    table: RunTable, workflow_id: str, ordinal: int, stream: str | None
 ) -> list[ItemEntry]:
     """Return the markers that precede the entries of a run, in the order of their offsets."""
     run = table.peek(workflow_id, ordinal)
     if run is None or (reset := run.reset) is None:
         return []
-    written = _streams_of_steps(table, workflow_id, range(ordinal - 1, run.first_ordinal - 1, -1))
-    if all_restarts and stream is not None:
-        written.add(stream)
-    names = sorted(name for name in written if stream in (None, name))
+    earlier = range(ordinal - 1, run.first_ordinal - 1, -1)
+    names = sorted(_streams_of_steps(table, workflow_id, earlier)) if stream is None else [stream]
     source = table.peek(workflow_id, ordinal - 1) if names else None
     if source is None:
         return []
@@ -47,10 +45,7 @@ def reset_markers(
 
 
 def _streams_of_steps(table: RunTable, workflow_id: str, ordinals: Iterable[int]) -> set[str]:
-    """Return the streams that steps have written, back to the last continue-as-new.
-
-    The reader of any other stream need not expect a marker, unless it has asked for all.
-    """
+    """Return the streams that steps have written, back to the last continue-as-new."""
     names: set[str] = set()
     for ordinal in ordinals:
         if table.committed_status(workflow_id, ordinal) in (None, Status.CONTINUED):

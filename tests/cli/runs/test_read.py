@@ -59,13 +59,10 @@ def test_the_notes_about_a_reset_name_only_steps_that_have_written(fusee, tmp_pa
     assert "the items of the step at position 2 are void" in step.stderr
     assert "the items of workflow code after offset 1 are void" in code.stderr
     assert "position 1" not in step.stderr + code.stderr
-    for options, bounds in [((), []), (("--all-restarts",), [1])]:
+    for options in [(), ("--all-restarts",)]:
         data = fusee("runs", "read", "a", "url", "--dir", tmp_path, "-o", "json", *options)
         events = map(json.loads, data.stdout.splitlines())
-        assert [one["code_void_after"] for one in events if one["event"] == "restart"] == bounds
-        assert data.stderr.count("pass --all-restarts") == (not options)
-    marked = fusee("runs", "read", "a", "tokens", "--dir", tmp_path, "-o", "json")
-    assert "--all-restarts" not in marked.stderr
+        assert [one["code_void_after"] for one in events if one["event"] == "restart"] == [1]
 
 
 def test_json_and_tsv_have_a_line_for_each_event(fusee, engine, tmp_path):

@@ -115,31 +115,14 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
         assert values(entries) == ["a", "b", "c", 7, 4, 3, "b", "c"]
         for index, entry in enumerate(entries, 1):
             assert await collect(run.read(tokens, after=entry.offset)) == entries[index:]
-        assert values(await collect(run.read(url))) == ["u", "u"]
-        assert kept(await collect(run.read(url, restarts="all"))) == ["u"]
+        for restarts in (True, "all"):
+            assert kept(await collect(run.read(url, restarts=restarts))) == ["u"]
         # An older primary would refuse the offsets of the other markers.
         page = find_page(table, "a", 1, "tokens", entries[2].offset, level=FormatLevel.STREAMS)
         assert [(one.offset, one.position) for one in page.entries] == [(RUN_OFFSETS, 3)]
         for offset in (RUN_OFFSETS // 2, 2 * RUN_OFFSETS - 1):
             with pytest.raises(ValueError, match="no item of 'a' has the offset"):
                 await collect(run.read(tokens, after=offset))
-
-
-@in_every_mode
-@in_loop
-async def test_the_log_warns_once_of_readers_that_get_no_marker(mode, tmp_path, caplog):
-    async with engine_in(mode, tmp_path) as (engine, _):
-        run = await spoken(engine, "say a", "say b", "url u", "end")
-        await run.result()
-        await (await run.reset(to=3, repeat_effects=True)).result()
-        for reader in (run.read(tokens), run.read(url, restarts="all"), run.read("unused")):
-            await collect(reader)
-        assert "no restart marker" not in caplog.text
-
-        for _ in range(2):
-            assert values(await collect(run.read(url))) == ["u", "u"]
-
-        assert caplog.text.count("no restart marker") == 1
 
 
 @pytest.mark.parametrize("half", [[], ["Hel"]], ids=["before its first item", "after it"])

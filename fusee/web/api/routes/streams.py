@@ -24,7 +24,7 @@ class StreamParameters(RunParameters, frozen=True):
     after: Annotated[int, Meta(ge=0, le=OFFSET_MAX, description="The last offset you have.")] = 0
     restarts: Annotated[bool, Meta(description="False leaves out the restart events.")] = True
     all_restarts: Annotated[
-        bool, Meta(description="Also mark a reset or a retry if only workflow code has written.")
+        bool, Meta(description="No effect: each reset and retry is marked.")
     ] = False
     wait: Wait = "5m"
 
@@ -45,9 +45,7 @@ async def read_stream(call: ApiCall[StreamParameters, None]) -> StreamEvents:
     `status`. If a response ends without it, ask again with `Last-Event-ID`.
     """
     wanted = call.parameters
-    request = ReadItemsRequest(
-        call.workflow_id, wanted.run, call.name, wanted.after, all_restarts=wanted.all_restarts
-    )
+    request = ReadItemsRequest(call.workflow_id, wanted.run, call.name, wanted.after)
     wait_s = wait_s_of(wanted.wait)
     return StreamEvents(call.target, request, _OPEN, restarts=wanted.restarts, wait_s=wait_s)
 
