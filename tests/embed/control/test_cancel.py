@@ -111,7 +111,7 @@ async def two_steps(ctx: Context, read_only: bool = False) -> str:
 
 @pytest.mark.parametrize("read_only", [False, True])
 @in_loop
-async def test_code_that_has_not_begun_enters_its_try_block_and_starts_no_step(read_only):
+async def test_code_that_has_not_begun_neither_starts_a_step_nor_cleans_up(read_only):
     calls.clear()
     async with opened(two_steps) as world:
         run = await world.engine.options(delay="1h").start(two_steps, "a", read_only)
@@ -120,7 +120,7 @@ async def test_code_that_has_not_begun_enters_its_try_block_and_starts_no_step(r
 
         with pytest.raises(fusee.WorkflowCancelled):
             await run.result()
-        assert calls == ["cleanup"]
+        assert calls == []
 
 
 @in_loop

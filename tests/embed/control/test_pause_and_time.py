@@ -281,7 +281,8 @@ def test_a_run_that_is_only_in_the_store_can_be_ended(state, how):
 
         with pytest.raises(error):
             await run.result()
-        assert await steps_of(run) == ([] if (state, how) == ("paused", "time out") else steps)
+        has_no_turn = (state, how) in (("paused", "time out"), ("delayed", "cancel"))
+        assert await steps_of(run) == ([] if has_no_turn else steps)
 
     Simulator([sleeper], seed=1).run(scenario)
 
