@@ -80,7 +80,7 @@ func TestClients(t *testing.T) {
 	engine := open(t, config)
 	t.Run("host", func(t *testing.T) { testClient(t, engine.Client) })
 	t.Run("http", func(t *testing.T) {
-		testClient(t, must(fusee.Connect(fusee.ClientConfig{URLs: []string{lossyProxy(t, address)}})))
+		testClient(t, must(fusee.Connect(fusee.ClientConfig{URLs: []string{lossyProxy(t, address)}, Token: userToken()})))
 	})
 	t.Run("another server", func(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
@@ -94,7 +94,7 @@ func TestClients(t *testing.T) {
 	})
 	t.Run("an outage", func(t *testing.T) {
 		try := func(retryFor time.Duration, urls ...string) error {
-			client := must(fusee.Connect(fusee.ClientConfig{URLs: urls, RetryFor: retryFor}))
+			client := must(fusee.Connect(fusee.ClientConfig{URLs: urls, Token: userToken(), RetryFor: retryFor}))
 			return errorOf(Counter.Start(t.Context(), client, "outage", 1))
 		}
 		dead := "http://" + freeAddress()

@@ -101,7 +101,7 @@ func TestValuesOnAServer(t *testing.T) {
 	config, urls := newConfig(Relay.Define(relay)), []string{"http://" + address}
 	config.Dir, config.Settings = "fusee+unix://"+dir+"/server.sock", map[string]any{"api": address}
 	config.Codec, config.Strict = privateCodec{}, true
-	engine, client := open(t, config), must(fusee.Connect(fusee.ClientConfig{URLs: urls, Codec: config.Codec}))
+	engine, client := open(t, config), must(fusee.Connect(fusee.ClientConfig{URLs: urls, Token: userToken(), Codec: config.Codec}))
 	charge, bank, ended := fusee.RemoteStep[none, float64]{Pool: "go", Name: "charge"}, &brokenBank{}, make(chan error)
 	go func() {
 		steps := []fusee.StepDefinition{RelayRemote.Define(echo), charge.Define(bank.charge)}

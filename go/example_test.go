@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -52,7 +53,7 @@ func ExampleOpen() {
 
 func ExampleConnect() {
 	const Checkout = fusee.Workflow[int, string]("checkout")
-	client, err := fusee.Connect(fusee.ClientConfig{URLs: []string{"http://127.0.0.1:7118"}})
+	client, err := fusee.Connect(fusee.ClientConfig{URLs: []string{"http://127.0.0.1:7118"}, Token: os.Getenv("API_TOKEN")})
 	if err != nil {
 		log.Fatal(err)
 	}

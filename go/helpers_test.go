@@ -1,6 +1,7 @@
 package fusee_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"os"
 	"os/exec"
 	"reflect"
 	"strings"
@@ -168,6 +170,12 @@ func freeAddress() string {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer listener.Close()
 	return listener.Addr().String()
+}
+
+// userToken returns the token of engines without configured authentication. Open one first.
+func userToken() string {
+	state := cmp.Or(os.Getenv("XDG_STATE_HOME"), must(os.UserHomeDir())+"/.local/state")
+	return strings.TrimSpace(string(must(os.ReadFile(state + "/fusee/web-token"))))
 }
 
 func command(args ...string) *exec.Cmd { return exec.Command(host.Command(nil)[0], args...) }

@@ -267,7 +267,7 @@ func TestAClientOverHTTPWarnsOnce(t *testing.T) {
 	open(t, config)
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
-	client := must(fusee.Connect(fusee.ClientConfig{URLs: []string{"http://" + address}}))
+	client := must(fusee.Connect(fusee.ClientConfig{URLs: []string{"http://" + address}, Token: userToken()}))
 
 	must(Billing.Start(t.Context(), client, "first", fare))
 	must(Billing.Start(t.Context(), client, "second", fare))

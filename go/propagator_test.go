@@ -163,7 +163,7 @@ func TestEncryptedContextCrossesProcessesARestartAndAReset(t *testing.T) {
 	config.Dir = "fusee+unix://" + data + "/server.sock"
 	config.Settings = map[string]any{"api": address, "encryption_key_file": keys, "web": map[string]any{"decrypt": true}}
 	first := open(t, config)
-	client := must(fusee.Connect(fusee.ClientConfig{URLs: urls, ContextPropagator: tenantHeader}))
+	client := must(fusee.Connect(fusee.ClientConfig{URLs: urls, Token: userToken(), ContextPropagator: tenantHeader}))
 	run := startEverywhere(t, client)
 	ok(t, first.Close())
 

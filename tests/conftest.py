@@ -75,6 +75,9 @@ def pytest_configure(config: pytest.Config) -> None:
     if is_memory(find_mount(Path(tempfile.gettempdir()))):
         # Many distributions keep /tmp in memory. Engines warn of that, and tests expect no warning.
         tempfile.tempdir = os.environ["TMPDIR"] = "/var/tmp"
+    state = tempfile.TemporaryDirectory(prefix="fusee-state-")  # For the user's web token.
+    config.add_cleanup(state.cleanup)
+    os.environ["XDG_STATE_HOME"] = state.name
     if config.getoption("evict"):
         from tests.support.eviction_loop import EvictionLoop
 

@@ -13,8 +13,9 @@ from bench.engines.servers import HOST, ServerError
 class JsonClient:
     """A minimal HTTP/1.1 client that reuses connections, so that little client CPU is counted."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, token: str | None = None) -> None:
         self._port = port
+        self._authorization = f"Authorization: Bearer {token}\r\n" if token else ""
         self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
 
     async def post(self, path: str, document: object) -> Any:
@@ -31,7 +32,7 @@ class JsonClient:
         connection = self._idle.pop() if self._idle else None
         reader, writer = connection or await asyncio.open_connection(HOST, self._port)
         writer.write(
-            f"{method} {path} HTTP/1.1\r\nHost: {HOST}:{self._port}\r\n"
+            f"{method} {path} HTTP/1.1\r\nHost: {HOST}:{self._port}\r\n{self._authorization}"
             f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
         )
         head = await reader.readuntil(b"\r\n\r\n")

@@ -22,6 +22,7 @@ from pathlib import Path
 from bench.features import day_of_runs
 from bench.harness.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, WorkflowFinished, workflow
+from fusee.io.host.user_token import read_token
 
 OPERATIONS, RUNS = 100_000, 1_000_000
 PAGE_BOUND, STEP_BOUND = 2.0, 1.05
@@ -46,11 +47,12 @@ async def served(directory: Path | str):
     """Yield an engine, and a function that fetches a page and returns the CPU time in ms."""
     async with Engine.open(directory, workflows=[chain, *day_of_runs.WORKFLOWS]) as engine:
         port = int(engine.frontend.serve_ui(("127.0.0.1", 0)).rpartition(":")[2])
+        headers = {"Authorization": f"Bearer {read_token()}"}
 
         def get(path: str) -> float:
             connection = http.client.HTTPConnection("127.0.0.1", port)
             before_s = time.process_time()
-            connection.request("GET", path)
+            connection.request("GET", path, headers=headers)
             response = connection.getresponse()
             body = response.read()
             connection.close()

@@ -87,6 +87,15 @@ WORKFLOWS: dict[str, Any] = {
 }
 
 
+def _user_token() -> str | None:
+    """Return the token that the engine will ask for. An earlier commit in `tree` asks for none."""
+    try:
+        from fusee.io.host.user_token import create_token
+    except ImportError:
+        return None
+    return create_token()
+
+
 class FuseeDriver(Driver):
     """The settings are `dir`, and optionally the source `tree` and `options` of `Engine.open`."""
 
@@ -96,7 +105,7 @@ class FuseeDriver(Driver):
         (port,) = free_ports(1)
         options = {"api": f"{HOST}:{port}", "wait": "ready", **settings.get("options", {})}
         self._open = partial(Engine.open, settings["dir"], workflows=WORKFLOWS.values(), **options)
-        self._http, self._stack = JsonClient(port), AsyncExitStack()
+        self._http, self._stack = JsonClient(port, _user_token()), AsyncExitStack()
         await self.restart()
         # A commit without this parameter needs a second request for the result.
         self._start_waits = "'name': 'wait_for_result'" in str(

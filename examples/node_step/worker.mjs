@@ -1,6 +1,12 @@
 // A step worker for the pool "node". It follows docs/contribute/step-protocol.md, and needs only fetch.
-// Usage: node worker.mjs [URL]. If the API needs a token, put it in STEP_TOKEN.
+// Usage: node worker.mjs [URL]. STEP_TOKEN has the API's token. By default it is that of your own
+// engines on this machine.
 
+import { readFileSync } from "node:fs";
+import { homedir } from "node:os";
+
+const state = process.env.XDG_STATE_HOME || `${homedir()}/.local/state`;
+const apiToken = process.env.STEP_TOKEN || readFileSync(`${state}/fusee/web-token`, "utf8").trim();
 const url = process.argv[2] ?? "http://127.0.0.1:7118";
 const worker = `node-${crypto.randomUUID()}`;
 const SLOTS = 4;
@@ -23,7 +29,7 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 // Repeat a request until it is answered. Every answer may ask attempts to stop.
 async function post(route, fields) {
-  const headers = process.env.STEP_TOKEN ? { authorization: `Bearer ${process.env.STEP_TOKEN}` } : {};
+  const headers = { authorization: `Bearer ${apiToken}` };
   const body = JSON.stringify({ worker, ...fields });
   for (; ; await sleep(500)) {
     let response, answer;

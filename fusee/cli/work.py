@@ -74,7 +74,11 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     help="The HTTP API. Repeat it for each replica of a group.",
 )
 @click.option(
-    "--token-file", type=_FILE, metavar="FILE", help="A file with a token that has the role work."
+    "--token-file",
+    type=_FILE,
+    metavar="FILE",
+    help="A file with a token that has the role work. An engine of this user on this machine"
+    " needs none, unless it has a token file of its own.",
 )
 @click.option(
     "--ca-file", type=_FILE, metavar="FILE", help="The authority of the API's certificate (PEM)."

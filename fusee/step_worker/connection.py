@@ -19,6 +19,8 @@ from fusee.api.step_documents import ABSENT
 from fusee.base.errors import ConfigError, EncodeError
 from fusee.base.language import worded
 from fusee.base.logging import logger
+from fusee.io.host.user_token import read_token
+from fusee.io.net.local_users import is_own_listener
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -88,6 +90,7 @@ class StepApi:
         if "\r" in token or "\n" in token:
             raise ConfigError(_no_token())
         self.headers = "Accept-Encoding: identity\r\nContent-Type: application/json\r\n"
+        self.has_token = bool(token)
         if token:
             self.headers += f"Authorization: Bearer {token}\r\n"
         self.current = 0
@@ -105,6 +108,7 @@ class Connection:
         self._api = api
         self._http: HTTPConnection | None = None
         self._index = 0
+        self._headers = api.headers
         self._is_ended = threading.Event()
 
     def post(self, route: str, body: dict[str, Any]) -> Answer | None:
@@ -160,7 +164,7 @@ class Connection:
             http.sock.settimeout(timeout_s)
         head = (
             f"POST {address.path}{_PREFIX}/steps/{route} HTTP/1.1\r\nHost: {address.authority}\r\n"
-            f"{api.headers}Content-Length: {len(data)}\r\n\r\n"
+            f"{self._headers}Content-Length: {len(data)}\r\n\r\n"
         )
         # A proxy may refuse a body and close. If it has not answered, the read fails too.
         with suppress(ConnectionError, SSLEOFError):
@@ -219,6 +223,10 @@ class Connection:
             http = HTTPConnection(host, port, timeout=timeout_s)
         self._http = http
         http.connect()
+        self._headers = api.headers
+        # The user's token opens all of that user's engines, so no other user's port may get it.
+        if not api.has_token and (token := read_token()) and is_own_listener(http.sock):
+            self._headers += f"Authorization: Bearer {token}\r\n"
         if self._is_ended.is_set():
             raise ConnectionAbortedError
         return http

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from fusee.base.errors import ConfigError
 from fusee.base.names import storable_name
+from fusee.web.default_token import COOKIE, DefaultToken
 from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, parse_roles
 from fusee.web.token_file import TokenFile
 
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 _PROXY_HEADERS = frozenset(("forwarded", "x-forwarded-for", "x-real-ip"))
 _SAFE_METHODS = ("GET", "HEAD")
 LOCAL_NAME = "localhost"
-"""The name of a client on this machine, if no authentication is configured."""
+"""The name of every client if no authentication is configured."""
 AUTHENTICATION_SETTINGS = "web.token_file, web.client_ca_file or web.proxy_header"
 
 
@@ -72,6 +73,12 @@ def _presented_token(authorization: str) -> bytes:
         return b""
 
 
+def _presented_passes(cookies: str) -> list[bytes]:
+    """Return the values of Fusee's cookie. A browser sends one for each path that matches."""
+    pairs = (one.strip().partition("=") for one in cookies.split(";"))
+    return [value.encode("latin-1") for name, _, value in pairs if name == COOKIE]
+
+
 def _header_text(value: str) -> str:
     """Return the text of a header. Servers decode it as Latin-1, but proxies mostly send UTF-8."""
     try:
@@ -88,13 +95,20 @@ class AccessPolicy:
         is_mounted: Whether another server serves the application. Only Fusee's own server checks
             client certificates, and only another application can vouch for its users.
         public_url: The address under which users reach the application, if it is configured.
+        is_open: Whether clients on this machine need no credential unless authentication is
+            configured. Only `fusee dev` asks for that.
 
     Raises:
         ConfigError: The settings contradict each other, or the token file cannot be used.
     """
 
     def __init__(
-        self, config: WebConfig, *, is_mounted: bool, public_url: str | None = None
+        self,
+        config: WebConfig,
+        *,
+        is_mounted: bool,
+        public_url: str | None = None,
+        is_open: bool = False,
     ) -> None:
         if bool(config.proxy_header) != bool(config.trusted_proxies):
             raise ConfigError("web.proxy_header and web.trusted_proxies belong together: give both")
@@ -114,6 +128,9 @@ class AccessPolicy:
             config.trust_application if is_mounted else config.client_ca_file is not None
         )
         self._is_configured = bool(self._tokens or self._proxies or config.client_ca_file)
+        self.is_mounted, self.public_url = is_mounted, public_url
+        self.default_token = None if self.authenticates or is_open else DefaultToken()
+        """The credential that takes the place of a configured method."""
 
     @property
     def authenticates(self) -> bool:
@@ -161,8 +178,8 @@ class AccessPolicy:
         """Return who a client is, or refuse one that passes no configured method.
 
         A token counts first, then a proxy's header, then `vouched_name`: the name in the client's
-        certificate, or that of the mounting application's user. Without any method, only a client
-        on this machine is accepted.
+        certificate, or that of the mounting application's user. Without any method, a client needs
+        the default token.
         """
         if self._tokens is not None:
             token = self._tokens.find(_presented_token(headers.get("authorization", "")))
@@ -175,14 +192,27 @@ class AccessPolicy:
             return self._named(_header_text(user))
         if self._is_authenticated_below:
             return self._named(vouched_name)
+        if (default := self.default_token) is not None:
+            presented = _presented_token(headers.get("authorization", ""))
+            if default.accepts(presented) or any(
+                map(default.accepts, _presented_passes(headers.get("cookie", "")))
+            ):
+                return self._named(LOCAL_NAME)
+            raise AccessDenied(
+                401,
+                "a valid token is needed: open the link that Fusee has printed, or send"
+                " `Authorization: Bearer TOKEN`, or enter the token as the password in a browser."
+                " It is in ~/.local/state/fusee/web-token of the user that runs Fusee. If the"
+                " application that mounts Fusee authenticates its users, set web.trust_application",
+            )
         if not self._is_configured:
             is_forwarded = not _PROXY_HEADERS.isdisjoint(headers)
             if client is not None and is_loopback(client) and not is_forwarded:
                 return self._named(LOCAL_NAME)
             raise AccessDenied(
                 403,
-                "without authentication, only clients on the server's own machine are served; set"
-                f" {AUTHENTICATION_SETTINGS}, or web.trust_application for a mounted application",
+                "without authentication, `fusee dev` serves only clients on its own machine; set"
+                f" {AUTHENTICATION_SETTINGS}",
             )
         if self._tokens is not None:
             raise AccessDenied(

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
-from urllib.parse import unquote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 from fusee.base.addresses import WEB_PORT, split_address
-from fusee.base.logging import logger
-from fusee.web.access import AUTHENTICATION_SETTINGS, AccessPolicy, is_loopback
+from fusee.web.access import AccessPolicy
 from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api
 from fusee.web.server import WebServer
@@ -20,8 +19,6 @@ if TYPE_CHECKING:
     from fusee.runtime.config import EngineConfig
     from fusee.web.target import WebTarget
 
-LOGGER = logger("fusee.web")
-
 
 class WebFrontend:
     """The web applications of one target."""
@@ -30,7 +27,7 @@ class WebFrontend:
         self._target = target
         self._config = config
         self._servers: list[WebServer] = []
-        self._policies: dict[bool, AccessPolicy] = {}
+        self._policies: dict[tuple[bool, bool], AccessPolicy] = {}
 
     def mounted_web(self) -> ASGIApp:
         """Return the web UI and the HTTP API for another application to mount."""
@@ -44,12 +41,14 @@ class WebFrontend:
         """Return the HTTP API for another application to mount."""
         return create_api(self._target, self._policy(is_mounted=True))
 
-    def _policy(self, *, is_mounted: bool) -> AccessPolicy:
-        if is_mounted not in self._policies:
+    def _policy(self, *, is_mounted: bool, is_open: bool = False) -> AccessPolicy:
+        if (key := (is_mounted, is_open)) not in self._policies:
             web, public_url = self._config.web, self._config.public_url
-            policy = AccessPolicy(web, is_mounted=is_mounted, public_url=public_url)
-            self._policies[is_mounted] = policy
-        return self._policies[is_mounted]
+            policy = AccessPolicy(
+                web, is_mounted=is_mounted, public_url=public_url, is_open=is_open
+            )
+            self._policies[key] = policy
+        return self._policies[key]
 
     def open(self) -> None:
         """Serve what the settings `ui` and `api` ask for. Raises `ConfigError` or `OSError`."""
@@ -67,29 +66,24 @@ class WebFrontend:
         """Serve the web UI alone; see `serve`."""
         return self.serve(address, ui=True, api=False)
 
-    def serve(self, address: tuple[str, int], *, ui: bool, api: bool) -> str:
-        """Serve the UI, the API or both, and return the URL. Raises `ConfigError` or `OSError`."""
-        web, policy = self._config.web, self._policy(is_mounted=False)
+    def serve(self, address: tuple[str, int], *, ui: bool, api: bool, is_open: bool = False) -> str:
+        """Serve the UI, the API or both, and return the URL. Raises `ConfigError` or `OSError`.
+
+        With `is_open`, clients on this machine need no default token.
+        """
+        web, policy = self._config.web, self._policy(is_mounted=False, is_open=is_open)
         app = create_ui(self._target, policy, web) if ui else create_api(self._target, policy)
         if ui and api:
             app = _both(app, create_api(self._target, policy))
-        return self._serve(app, address, policy).url
-
-    def _serve(self, app: ASGIApp, address: tuple[str, int], policy: AccessPolicy) -> WebServer:
-        public_url = urlsplit(self._config.public_url or "http://localhost")
-        if root := unquote(public_url.path).rstrip("/"):
+        if root := unquote(urlsplit(self._config.public_url or "").path).rstrip("/"):
             app = _below(root, app)
-        server = WebServer(app, address, self._config.web, policy)
+        server = WebServer(app, address, web, policy)
         self._servers.append(server)
-        if not policy.authenticates and not is_loopback(public_url.hostname or ""):
-            LOGGER.diagnose_or_refuse(
-                "unauthenticated-web",
-                "public_url names another host, and %s has no authentication: a proxy that adds no"
-                " forwarding header opens it to all of the proxy's clients; set %s",
-                server.url,
-                AUTHENTICATION_SETTINGS,
-            )
-        return server
+        if policy.default_token is not None:
+            url = server.url + quote(root)
+            ui_url, api_url = url if ui else None, url + PREFIX if api else None
+            policy.default_token.print_access(ui_url=ui_url, api_url=api_url)
+        return server.url
 
     async def close(self) -> None:
         """Stop the servers, also after `open` has failed. Their last requests may finish."""

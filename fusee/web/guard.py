@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from http import HTTPStatus
 from typing import TYPE_CHECKING
+from urllib.parse import parse_qsl, quote, urlencode
 
+from starlette.responses import RedirectResponse
+
+from fusee.base.addresses import join_address
 from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
+from fusee.web.default_token import COOKIE, COOKIE_S, PARAMETER
 from fusee.web.identity import IDENTITY_KEY, AccessDenied, Role
 
 if TYPE_CHECKING:
@@ -47,6 +53,7 @@ class RequestGuard:
         error_response: Makes the response for a refusal.
         is_public: Whether a request carries a credential of its own, and needs no authentication.
         role: The role that every other request needs. With None, the application checks roles.
+        prefix: The path of the HTTP API below the application's root; empty for the web UI.
     """
 
     def __init__(
@@ -56,7 +63,9 @@ class RequestGuard:
         error_response: Callable[[AccessDenied], Response],
         is_public: Callable[[Scope], bool] = _never,
         role: Role | None = Role.READ,
+        prefix: str = "",
     ) -> None:
+        self._prefix = prefix
         self._app = app
         self._policy = policy
         self._error_response = error_response
@@ -86,6 +95,9 @@ class RequestGuard:
         }
         try:
             self._policy.check_site(scope["method"], headers)
+            if not self._prefix and (signed_in := self._sign_in(scope)) is not None:
+                await signed_in(scope, receive, send_with_headers)
+                return
             if not self._is_public(scope):
                 address = client[0] if client else None
                 identity = self._policy.authenticate(address, headers, _vouched_name(scope))
@@ -97,6 +109,7 @@ class RequestGuard:
             response = self._error_response(denied)
             if denied.status == 401:
                 response.headers["www-authenticate"] = 'Basic realm="Fusee", charset="UTF-8"'
+                self._print_mount(scope)
             await response(scope, receive, send_with_headers)
             return
 
@@ -105,6 +118,35 @@ class RequestGuard:
 
         if unread[0]["type"] != "http.disconnect":
             await self._app(scope, receive_again, send_with_headers)
+
+    def _sign_in(self, scope: Scope) -> Response | None:
+        """Answer the printed link with a cookie, and take the credential out of the address bar."""
+        default = self._policy.default_token
+        if default is None or scope["method"] != "GET" or not scope["query_string"]:
+            return None
+        query = parse_qsl(scope["query_string"].decode("latin-1"))
+        if not default.accepts(dict(query).get(PARAMETER, "").encode()):
+            return None
+        # A relative target also holds behind a proxy that changes the host or the path.
+        page = quote(scope["path"].rpartition("/")[2])
+        rest = urlencode([pair for pair in query if pair[0] != PARAMETER])
+        response = RedirectResponse(f"./{page}{rest and '?'}{rest}", HTTPStatus.SEE_OTHER)
+        is_https = scope.get("scheme") == "https"
+        # Without a path, a browser takes that of the page, so an application's other routes do not
+        # get the cookie.
+        value = default.new_pass(COOKIE_S)
+        response.set_cookie(COOKIE, value, COOKIE_S, path=None, secure=is_https, httponly=True)
+        return response
+
+    def _print_mount(self, scope: Scope) -> None:
+        """The link names the server's own address, because the client chooses `Host`."""
+        policy = self._policy
+        if policy.default_token is not None and policy.is_mounted:
+            host, port = scope.get("server") or ("", None)
+            authority = "localhost" if port is None else join_address(host, port)
+            own = f"{scope.get('scheme', 'http')}://{authority}{quote(scope.get('root_path', ''))}"
+            url = (policy.public_url or own).rstrip("/") + self._prefix
+            policy.default_token.print_mount(url, is_ui=not self._prefix)
 
 
 def _vouched_name(scope: Scope) -> str:

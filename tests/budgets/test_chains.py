@@ -12,6 +12,7 @@ from fusee.base.limits import TREE_RUNS_MAX
 from tests.support.call_counts import counted_calls
 from tests.support.virtual_time import run_in_virtual_time
 from tests.support.waiting import until
+from tests.support.web_token import authorization
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -59,7 +60,9 @@ async def cost_from(engine: Engine, number: int) -> Cost:
     await reach(engine, number + MEASURED + 1)
 
     transport = httpx.ASGITransport(engine.ui)
-    async with httpx.AsyncClient(transport=transport, base_url="http://localhost") as client:
+    async with httpx.AsyncClient(
+        transport=transport, base_url="http://localhost", headers=authorization()
+    ) as client:
         await client.get("/run", params={"id": middle})  # It compiles the templates.
         with counted_calls() as of_page:
             page = await client.get("/run", params={"id": middle})

@@ -24,10 +24,10 @@ def complete_a_run(host, name="tea"):
     assert host.result("run-1") == f"hello {name}"
 
 
-def page(port, path, process):
+def page(port, path, process, token=""):
     def get():
         with closing(HTTPConnection("127.0.0.1", port, timeout=HANG_S)) as connection:
-            connection.request("GET", path)
+            connection.request("GET", path, headers={"Authorization": f"Bearer {token}"})
             response = connection.getresponse()
             return response.status, response.read().decode()
 
@@ -46,9 +46,12 @@ def test_a_host_keeps_its_runs_through_a_kill_and_the_ui_shows_them(machine):
     assert host.close() == 0
 
     (port,) = free_ports(1)
+    machine.variables = {"HOME": "/data"}
     ui = machine.begin("ui", "--dir", "engine", "--listen", f"127.0.0.1:{port}")
-    assert "run-1" in page(port, "/", ui)
-    assert page(port, "/static/ui.js", ui)
+    wait_until((file := machine.data / ".local/state/fusee/web-token").exists, process=ui)
+    token = file.read_text().strip()
+    assert "run-1" in page(port, "/", ui, token)
+    assert page(port, "/static/ui.js", ui, token)
 
 
 def test_a_server_serves_a_worker_and_metrics_and_stops_at_a_signal_to_the_launcher(machine):

@@ -65,7 +65,8 @@ def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tm
     assert "parcel-7731" in browser.text("run", id="a")
 
     process.terminate()
-    assert (*process.communicate(timeout=300), process.returncode) == ("", "", 0)
+    output, (link,) = (text.splitlines() for text in process.communicate(timeout=300))
+    assert (output, "/?token=" in link, process.returncode) == ([], True, 0)
 
 
 def test_a_bulk_call_tells_skipped_runs_from_refusals(start_fusee, tmp_path):

@@ -12,6 +12,7 @@ import fusee
 from cluster.local.ports import free_ports
 from examples.node_step.__main__ import INVOICES
 from examples.node_step.workflow import bill, render
+from fusee.io.host.user_token import create_token
 from fusee.testing import Faults, Simulator
 from tests.support.children import run
 
@@ -33,11 +34,8 @@ def test_node_runs_the_step_and_its_error_reaches_the_workflow():
     )
     ada, emmy, alan = results
     assert progress == tuple(f"formatting for {invoice.locale}" for invoice in INVOICES)
-    assert (ada, emmy.split(), done.stderr) == (
-        "Ada owes $1,234.50",
-        ["Emmy", "owes", "99,90", "€"],
-        "",
-    )
+    assert (ada, emmy.split()) == ("Ada owes $1,234.50", ["Emmy", "owes", "99,90", "€"])
+    assert [line.split(":")[0] for line in done.stderr.splitlines()] == ["Fusee's HTTP API"]
     assert alan.startswith("not rendered: RangeError: Invalid currency")
 
 
@@ -65,7 +63,8 @@ def test_the_node_worker_survives_outcomes_that_it_cannot_send(tmp_path):
         "'x'.repeat(5e6)": "the body is over",
         "'alive'": "alive",
     }
-    command, variables = ["node", script, f"http://{address}"], {"PATH": path_with_node()}
+    command = ["node", script, f"http://{address}"]
+    variables = {"PATH": path_with_node(), "STEP_TOKEN": create_token()}
     with (
         fusee.Engine.open(":memory:", workflows=[evaluating], api=address) as engine,
         subprocess.Popen(command, env=variables) as node,

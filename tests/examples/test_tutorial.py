@@ -38,12 +38,14 @@ VISIT = """
 import warnings
 warnings.simplefilter("ignore")  # Starlette may prefer another library for its test client.
 from fastapi.testclient import TestClient
+from fusee.io.host.user_token import read_token
 
 with TestClient(app, "http://127.0.0.1:8000", client=("127.0.0.1", 1)) as client:
     for method, url, body in {requests} * 2:
         headers = {{"Content-Type": "application/json"}}
         print(client.request(method, "http://" + url, content=body, headers=headers).text)
-    print(client.post("/orders/unknown/approval").status_code, client.get("/fusee/").status_code)
+    page = client.get("/fusee/", params={{"token": read_token()}})
+    print(client.post("/orders/unknown/approval").status_code, page.status_code)
 """
 
 

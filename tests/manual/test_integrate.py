@@ -18,10 +18,12 @@ VISIT = """
 import warnings
 warnings.simplefilter("ignore")  # Starlette may prefer another library for its test client.
 from fastapi.testclient import TestClient
+from fusee.io.host.user_token import read_token
 
 order = {"sku": "tea", "qty": 2}
 with TestClient(app, "http://127.0.0.1:8000", client=("127.0.0.1", 1)) as client:
-    answers = [client.put("/orders/1", json=order), client.get("/fusee/api/v1/runs/1")]
+    answers = [client.put("/orders/1", json=order)]
+    answers.append(client.get("/fusee/api/v1/runs/1", auth=("", read_token())))
     client.portal.call(engine.close)
     answers.append(client.put("/orders/2", json=order))
 answers.append(create_app().test_client().put("/orders/1", json=order))

@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from cluster.local.ports import free_ports
 from fusee import Completion, Context, Engine, Query, Reject, Signal, Update, workflow
+from tests.support.web_token import authorization
 
 
 @dataclass
@@ -85,10 +86,10 @@ class Reply:
 
 
 class Client:
-    """Sends exactly the path and the headers that it is given."""
+    """Sends exactly the path and the headers that it is given, and by default the user's token."""
 
-    def __init__(self, port, prefix="/api/v1", tls=None):
-        self.port, self.prefix, self._tls = port, prefix, tls
+    def __init__(self, port, prefix="/api/v1", tls=None, *, has_token=True):
+        self.port, self.prefix, self._tls, self._has_token = port, prefix, tls, has_token
 
     def send(self, method, path, data=None, **headers):
         if self._tls is None:
@@ -97,6 +98,8 @@ class Client:
             connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self._tls)
         try:
             named = {name.replace("_", "-"): value for name, value in headers.items()}
+            if self._has_token and "authorization" not in map(str.lower, named):
+                named |= authorization()
             connection.request(method, self.prefix + path, data, named)
             response = connection.getresponse()
             return Reply(response.status, response.headers, response.read())

@@ -14,6 +14,7 @@ from sim.harness.engine_group import Group
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, until
 from tests.support.web import Client
+from tests.support.web_token import authorization
 from tests.telemetry.app import order, price
 from tests.worker.deployment import deployed, in_time
 
@@ -36,7 +37,9 @@ async def quote(ctx: Context) -> list[str]:
 
 def client_of(engine):
     transport = httpx.ASGITransport(engine.api)
-    return httpx.AsyncClient(transport=transport, base_url="http://localhost/api/v1")
+    return httpx.AsyncClient(
+        transport=transport, base_url="http://localhost/api/v1", headers=authorization()
+    )
 
 
 async def seen_by_step(client):

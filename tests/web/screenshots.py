@@ -18,6 +18,7 @@ from unittest.mock import patch
 from fusee import Context, Engine, Retry, step, workflow
 from tests.support.apps import ui_shop
 from tests.support.browser import chromium
+from tests.support.web_token import authorization
 
 IMAGES = Path(__file__).parents[2] / "docs" / "images"
 PICTURES = {"web-ui.png": ("overview", 770), "web-ui-run.png": ("run", None)}
@@ -94,14 +95,20 @@ def main(directory: Path | None) -> None:
 def take_pictures(browser, port: int) -> None:
     for file, (name, height) in PICTURES.items():
         viewport = {"width": 1200, "height": height or 600}
-        page = browser.new_page(viewport=viewport, device_scale_factor=1.5)
+        page = browser.new_page(
+            extra_http_headers=authorization(), viewport=viewport, device_scale_factor=1.5
+        )
         page.goto(f"http://127.0.0.1:{port}/{PAGES[name]}")
         page.screenshot(path=IMAGES / file, full_page=height is None)
 
 
 def take_all(browser, port: int, directory: Path) -> None:
     for window, (scheme, width) in WINDOWS.items():
-        page = browser.new_page(viewport={"width": width, "height": 500}, color_scheme=scheme)
+        page = browser.new_page(
+            extra_http_headers=authorization(),
+            viewport={"width": width, "height": 500},
+            color_scheme=scheme,
+        )
         for name, path in PAGES.items():
             page.goto(f"http://127.0.0.1:{port}/{path}")
             page.screenshot(path=directory / f"{name}-{window}.png", full_page=True)

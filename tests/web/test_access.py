@@ -39,11 +39,11 @@ def api():
         ({"Origin": "null"}, 403),
         ({"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, 403),
         ({"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}, 200),
-        ({"X-Forwarded-For": "192.0.2.1"}, 403),
+        ({"X-Forwarded-For": "192.0.2.1"}, 200),
     ],
     ids=str,
 )
-def test_requests_of_other_sites_and_machines_are_refused(api, headers, status):
+def test_requests_of_other_sites_are_refused(api, headers, status):
     reply = api.get("/runs", **headers)
 
     assert reply.status == status
@@ -101,7 +101,7 @@ PROXY = WebConfig(proxy_header="X-User", trusted_proxies=["10.0.0.0/24"])
 @pytest.mark.parametrize(
     ("config", "is_mounted", "client", "headers", "is_accepted"),
     [
-        (WebConfig(), True, "::ffff:127.0.0.1", {}, True),
+        (WebConfig(), True, "::ffff:127.0.0.1", {}, False),
         (WebConfig(), True, "10.0.0.5", {}, False),
         (WebConfig(), True, None, {}, False),
         (WebConfig(trust_application=True), True, "10.0.0.5", {}, True),
@@ -113,7 +113,7 @@ PROXY = WebConfig(proxy_header="X-User", trusted_proxies=["10.0.0.0/24"])
         (PROXY, False, "127.0.0.1", {}, False),
     ],
 )
-def test_a_remote_client_needs_authentication(config, is_mounted, client, headers, is_accepted):
+def test_a_client_needs_authentication(config, is_mounted, client, headers, is_accepted):
     policy = AccessPolicy(config, is_mounted=is_mounted)
     try:
         policy.authenticate(client, headers)
@@ -182,11 +182,9 @@ def test_an_origin_may_have_the_port_of_a_proxy(host, configured, origin, header
 
 
 @pytest.mark.parametrize("root", ["/fusee", "/api", "/a%20b/c"])
-def test_the_path_of_the_public_url_is_optional_in_a_request(root, caplog):
+def test_the_path_of_the_public_url_is_optional_in_a_request(root):
     with served_api(public_url=f"https://shop.example{root}/") as api:
         api.start_cart("a/b")
         for client in (api, Client(api.port, f"{root}/api/v1")):
             assert client.get("/runs/a%2Fb").json["id"] == "a/b"
             assert client.get("/openapi.json").json["servers"] == [{"url": f"{root}/api/v1"}]
-
-    assert "has no authentication: a proxy" in caplog.text

@@ -11,6 +11,7 @@ import fusee
 from tests.support.aio import in_loop
 from tests.support.apps import ui_shop as shop
 from tests.support.browser import chromium, find_chromium
+from tests.support.web_token import authorization
 from tests.web import long_content
 from tests.web.screenshots import PAGES
 
@@ -32,7 +33,11 @@ def visit(tmp_path):
     """
     expect.set_options(timeout=HANG_MS)
     with shop.filled_shop(tmp_path) as (engine, port), chromium() as browser:
-        page, url, problems = browser.new_page(), f"http://127.0.0.1:{port}/", []
+        page, url, problems = (
+            browser.new_page(extra_http_headers=authorization()),
+            f"http://127.0.0.1:{port}/",
+            [],
+        )
         page.set_default_timeout(HANG_MS)
         page.on("pageerror", problems.append)
         page.on("console", lambda line: "Content Security" in line.text and problems.append(line))
@@ -169,7 +174,7 @@ LAYOUT_FAULTS = """isWide => {
 
 def test_long_content_is_neither_cut_off_nor_squeezed(tmp_path):
     with long_content.served(tmp_path) as port, chromium() as browser:
-        page = browser.new_page()
+        page = browser.new_page(extra_http_headers=authorization())
         page.set_default_timeout(HANG_MS)
         for path in long_content.PAGES.values():
             page.goto(f"http://127.0.0.1:{port}/{path}")
@@ -180,7 +185,7 @@ def test_long_content_is_neither_cut_off_nor_squeezed(tmp_path):
 
 def test_a_long_stream_says_who_has_written_it_and_what_is_left_out(tmp_path):
     with long_content.served(tmp_path) as port, chromium() as browser:
-        page = browser.new_page()
+        page = browser.new_page(extra_http_headers=authorization())
         page.set_default_timeout(HANG_MS)
         for width in (1300, 390):
             page.set_viewport_size({"width": width, "height": 700})
@@ -194,7 +199,7 @@ def test_a_long_stream_says_who_has_written_it_and_what_is_left_out(tmp_path):
 async def test_the_table_of_workers_shows_all_columns_of_long_content(tmp_path):
     def look(port):
         with chromium() as browser:
-            page = browser.new_page()
+            page = browser.new_page(extra_http_headers=authorization())
             page.set_default_timeout(HANG_MS)
             page.goto(f"http://127.0.0.1:{port}/cluster")
             for width in (1300, 390):

@@ -15,6 +15,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Engine
+from fusee.io.host.user_token import create_token
 from tests.support.children import ROOT
 from tests.support.web import Client, served_api
 from tests.web import catalogue
@@ -24,7 +25,7 @@ PYTHON_GENERATOR = "openapi-python-client==0.29.1"
 
 
 def run(*command, cwd=None):
-    environment = {**os.environ, "no_proxy": "127.0.0.1"}
+    environment = {**os.environ, "no_proxy": "127.0.0.1", "API_TOKEN": create_token()}
     done = subprocess.run(
         command, cwd=cwd, env=environment, capture_output=True, text=True, check=False
     )

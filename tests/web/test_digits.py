@@ -14,6 +14,7 @@ from fusee.record.codec.parsed_json import WIDE_BYTES_MIN
 from fusee.web.values import parse_json, payload_of, with_digits
 from tests.support.aio import in_loop
 from tests.support.waiting import until
+from tests.support.web_token import authorization
 
 NUMBER = "1.2345678901234567890"
 paid = Signal[Decimal]("paid")
@@ -45,7 +46,9 @@ async def api():
     async with (
         Engine.open(":memory:", workflows=[till]) as engine,
         httpx.AsyncClient(
-            transport=httpx.ASGITransport(engine.api), base_url="http://127.0.0.1/api/v1"
+            transport=httpx.ASGITransport(engine.api),
+            base_url="http://127.0.0.1/api/v1",
+            headers=authorization(),
         ) as client,
     ):
 

@@ -13,12 +13,15 @@ from starlette.routing import Mount
 from fusee import Engine, WebConfig
 from tests.support.aio import in_loop
 from tests.support.web import TEA, WORKFLOWS
+from tests.support.web_token import authorization
 
 START = {"id": "a", "workflow": "cart", "input": {"first": TEA}}
 
 
 def client_of(app):
-    return httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
+    return httpx.AsyncClient(
+        transport=httpx.ASGITransport(app), base_url="http://localhost", headers=authorization()
+    )
 
 
 @pytest.mark.parametrize("root", ["/fusee", "/api", "/api/v1", ""])

@@ -24,6 +24,7 @@ from fusee.sdk.registry import Registry
 from fusee.web.api.openapi import openapi_document
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, until
+from tests.support.web_token import authorization
 from tests.web import catalogue
 from tests.web.catalogue import CASES, RECEIPT, RETURNED_RECEIPT, WORKFLOWS
 from tests.worker.deployment import deployed, in_time, shards_of
@@ -49,7 +50,9 @@ class CheckedClient:
 
     def __init__(self, engine):
         transport = httpx.ASGITransport(engine.api)
-        self.http = httpx.AsyncClient(transport=transport, base_url="http://localhost/api/v1")
+        self.http = httpx.AsyncClient(
+            transport=transport, base_url="http://localhost/api/v1", headers=authorization()
+        )
         self.document = None
 
     async def call(self, method, path, run_id, body=None):

@@ -11,10 +11,12 @@ import pytest
 from fusee.web import protocol
 from fusee.web.protocol import HEAD_BYTES_MAX, HEADERS_MAX, WebProtocol
 from tests.support.web import served_api
+from tests.support.web_token import header_line
 
-GET = b"GET /api/v1/runs HTTP/1.1\r\nHost: localhost\r\n"
+LOCAL = f"Host: localhost\r\n{header_line()}".encode()
+GET = b"GET /api/v1/runs HTTP/1.1\r\n" + LOCAL
 CHUNKED = GET.replace(b"GET", b"POST") + b"Transfer-Encoding: chunked\r\n\r\n"
-MISSING = b"GET /none HTTP/1.1\r\nHost: localhost\r\n\r\n"
+MISSING = b"GET /none HTTP/1.1\r\n" + LOCAL + b"\r\n"
 
 
 @pytest.fixture(scope="module")
@@ -37,8 +39,8 @@ def head_of(size):
         (head_of(HEAD_BYTES_MAX), 200),
         (head_of(HEAD_BYTES_MAX + 1), 431),
         (b"GET /".ljust(HEAD_BYTES_MAX, b"x"), 431),
-        (GET + b"a:\r\n" * (HEADERS_MAX - 1) + b"\r\n", 200),
-        (GET + b"a:\r\n" * HEADERS_MAX + b"\r\n", 431),
+        (GET + b"a:\r\n" * (HEADERS_MAX - 2) + b"\r\n", 200),
+        (GET + b"a:\r\n" * (HEADERS_MAX - 1) + b"\r\n", 431),
         (GET + b"a:\r\n" * 2 * HEADERS_MAX, 431),
         (b"\0\r\n\r\n", 400),
     ],

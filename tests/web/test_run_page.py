@@ -18,6 +18,7 @@ from tests.support.apps import incident
 from tests.support.browser import chromium, find_chromium
 from tests.support.waiting import wait_until
 from tests.support.web import Client
+from tests.support.web_token import authorization
 from tests.web.test_ui import Browser
 
 
@@ -293,7 +294,9 @@ def test_a_browser_shows_a_traceback_as_text_and_unfolds_its_frames(served):
     url = f"http://127.0.0.1:{served.ui.port}/run?id="
 
     with chromium() as browser:
-        page = browser.new_page(viewport={"width": 360, "height": 700})
+        page = browser.new_page(
+            extra_http_headers=authorization(), viewport={"width": 360, "height": 700}
+        )
         page.goto(f"{url}hostile")
         expect(page.locator("#failure")).to_contain_text("<img src=x onerror=alert(1)>")
         expect(page.locator("main img")).to_have_count(0)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.web_token import header_line
 from tests.web.test_operations import NEVER, failed_payment, put, serving
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -28,6 +29,7 @@ def test_generated_requests_get_the_answers_of_the_document(tmp_path):
         put(api, "/schedules/leap", {"when": NEVER, "workflow": "approval"})
         command = [sys.executable, "-m", "schemathesis.cli", "--config-file", SETTINGS, "run"]
         command += [f"http://127.0.0.1:{api.port}/api/v1/openapi.json", "--phases", phases]
+        command += ["--header", header_line().strip()]
         command += ["--max-examples", os.environ.get("FUZZ_EXAMPLES", "5")]
         command += ["--seed", os.environ.get("FUZZ_SEED", "1"), "--generation-database=none"]
 

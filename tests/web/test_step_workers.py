@@ -34,6 +34,7 @@ from tests.support.aio import in_loop
 from tests.support.children import environment
 from tests.support.waiting import wait_until
 from tests.support.web import Client
+from tests.support.web_token import header_line
 
 KEY = bytes(range(32))
 SECRET = "canary-4711"
@@ -524,7 +525,8 @@ def test_the_page_and_the_command_name_the_pool_for_which_a_step_waits(tmp_path)
 
 def test_the_poll_of_a_step_worker_that_has_gone_takes_no_attempt():
     body = json.dumps({"worker": "gone", "pools": ["shop"], "slots": 1})
-    head = f"POST /api/v1/steps/poll HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}"
+    head = f"POST /api/v1/steps/poll HTTP/1.1\r\nHost: localhost\r\n{header_line()}"
+    head += f"Content-Length: {len(body)}"
     with served() as (engine, client):
         local = engine._engine.runtime.local
         with socket.create_connection(("127.0.0.1", client.port)) as gone:

@@ -18,6 +18,7 @@ from tests.support.aio import in_loop
 from tests.support.apps import talk
 from tests.support.apps.talk import DONE, FAIL, new_id, say
 from tests.support.browser import chromium, find_chromium
+from tests.support.web_token import authorization
 from tests.web.test_ui import Browser
 
 
@@ -120,7 +121,9 @@ def test_a_browser_shows_a_stream_live_and_its_event_source_resumes_and_stops():
     with Engine.open(":memory:", workflows=talk.WORKFLOWS, ui=address, api=address) as engine:
         run = engine.sync.start(talk.talk, new_id())
         with chromium() as browser:
-            page = browser.new_page(viewport={"width": 360, "height": 700})
+            page = browser.new_page(
+                extra_http_headers=authorization(), viewport={"width": 360, "height": 700}
+            )
             page.on("pageerror", problems.append)
             page.on("console", lambda line: line.type == "error" and problems.append(line.text))
             page.goto(f"http://{address}/run?id={run.id}")

@@ -42,6 +42,7 @@ from tests.support.children import ROOT, environment
 from tests.support.groups.clusters import replicas
 from tests.support.waiting import wait_until
 from tests.support.web import Client
+from tests.support.web_token import authorization, header_line
 
 AWKWARD = ["a\n\nevent: end\ndata: 1\n\n", "\r\nb\r", "\u2028\u2029\x85\x1c\x00", " :é😀", ""]
 
@@ -90,7 +91,7 @@ def never_reading(port, path):
     with socket.socket() as client:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         client.connect(("127.0.0.1", port))
-        client.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        client.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n{header_line()}\r\n".encode())
         assert client.recv(12) == b"HTTP/1.1 200"
         yield
 
@@ -134,7 +135,9 @@ def test_a_client_that_reconnects_before_its_first_item_misses_no_run(query):
         run.result()
 
         headers = {"Last-Event-ID": last_id}
-        reply = httpx.get(f"{url}/runs/a/streams/url{query}", headers=headers, trust_env=False)
+        reply = httpx.get(
+            f"{url}/runs/a/streams/url{query}", headers=headers | authorization(), trust_env=False
+        )
 
     assert summary(events_in(reply.content)) == ["one", "two", "<end>"]
 
@@ -258,7 +261,9 @@ async def test_a_server_a_worker_and_a_client_send_the_same_events(tmp_path):
             run = await client.start(talk.talk, new_id("a", FAIL, "b", DONE))
 
             for engine in (client, worker, server.engine):
-                http = httpx.AsyncClient(transport=httpx.ASGITransport(engine.api))
+                http = httpx.AsyncClient(
+                    transport=httpx.ASGITransport(engine.api), headers=authorization()
+                )
                 url = f"http://localhost/api/v1{path_of(run.id)}"
                 events, latest = await http.get(url), await http.get(f"{url}/latest")
 

@@ -10,6 +10,7 @@ import pytest
 from fusee import WebConfig
 from fusee.io.net.dev_certificates import Authority
 from tests.support.web import served_api
+from tests.support.web_token import header_line
 
 
 def test_a_renewal_applies_once_its_certificate_and_its_key_are_there(tmp_path, caplog):
@@ -39,7 +40,9 @@ def test_a_client_of_a_removed_authority_cannot_resume_its_session(tmp_path):
     def get(session):
         plain = socket.create_connection(("127.0.0.1", api.port), 60)
         with tls.wrap_socket(plain, session=session) as client:
-            client.sendall(b"GET /api/v1/runs HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            client.sendall(
+                f"GET /api/v1/runs HTTP/1.1\r\nHost: localhost\r\n{header_line()}\r\n".encode()
+            )
             if client.recv(12) != b"HTTP/1.1 200":
                 raise ConnectionAbortedError
             return client.session

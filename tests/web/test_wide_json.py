@@ -24,6 +24,7 @@ from tests.support.aio import in_loop
 from tests.support.call_counts import counted_calls
 from tests.support.waiting import until
 from tests.support.web import TEA, Item
+from tests.support.web_token import authorization
 
 ITEMS = [[], {}, [[0]], 0, "", {"a": {}}]
 COUNT = 20_000
@@ -75,7 +76,7 @@ async def test_no_route_makes_a_python_call_for_each_item():
     async with Engine.open(":memory:", workflows=[take]) as engine:
         transport = httpx.ASGITransport(engine.api)
         async with httpx.AsyncClient(
-            transport=transport, base_url="http://127.0.0.1/api/v1"
+            transport=transport, base_url="http://127.0.0.1/api/v1", headers=authorization()
         ) as client:
             await send_everywhere(client, "imports", [])
 

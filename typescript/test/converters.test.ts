@@ -17,7 +17,7 @@ import {
 } from "fusee";
 import { simulate } from "fusee/testing";
 import { double, Money, print, Receipt } from "./money.js";
-import { all, freePort, temporaryDirectory, until } from "./support.js";
+import { all, authorization, freePort, temporaryDirectory, until, userToken } from "./support.js";
 
 class Short extends Error {
   missing = new Money(1000n);
@@ -108,7 +108,9 @@ test("an engine with threads and a step worker", async (t) => {
   await using opened = await open(":memory:", false);
   const { engine, url } = opened;
 
-  await t.test("passes instances on each route", () => checkAccount(Client.connect({ url })));
+  await t.test("passes instances on each route", () =>
+    checkAccount(Client.connect({ url, token: userToken() })),
+  );
 
   await t.test("says first that a step with an unstorable result has run", async () => {
     for (const pool of [undefined, "node"]) {
@@ -129,7 +131,9 @@ test("an engine with threads and a step worker", async (t) => {
     assert.equal(await engine.count("", { match }), 0);
     await engine.start(reader, "found", null, { search: match });
     await engine.start(reader, "other", null, { search: { ...match, Due: new Date(6) } });
-    const found = await all(Client.connect({ url }).list("workflow = 'reader'", { match }));
+    const found = await all(
+      Client.connect({ url, token: userToken() }).list("workflow = 'reader'", { match }),
+    );
     assert.deepEqual(
       found.map(({ id }) => id),
       ["found"],
@@ -164,7 +168,11 @@ test("runs that lack a converter are held, and go on once it is registered", asy
         input: { input },
         signal: { name: "pay", value: receipt },
       };
-      await fetch(`${url}/api/v1/runs`, { method: "POST", body: JSON.stringify(start) });
+      await fetch(`${url}/api/v1/runs`, {
+        method: "POST",
+        headers: authorization(),
+        body: JSON.stringify(start),
+      });
       assert.match(await heldText(engine.get(id)), /the converter "Receipt" is missing/);
     }
   }

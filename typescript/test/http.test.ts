@@ -19,7 +19,7 @@ import {
   workflow,
 } from "fusee";
 import { Money } from "./money.js";
-import { all, causeOf, FUSEE, freePort, Program, ROOT, until } from "./support.js";
+import { all, causeOf, FUSEE, freePort, Program, ROOT, until, userToken } from "./support.js";
 
 const TESTS = fileURLToPath(new URL("typescript/test", ROOT));
 const bill = pythonWorkflow<{ customer: string; cents: number }, unknown>("bill");
@@ -65,7 +65,7 @@ test("TypeScript beside a Python application", async (t) => {
     settings: { api: `127.0.0.1:${nodePort}` },
   });
   t.after(() => engine.close());
-  const client = Client.connect({ url: [deadUrl, url], retrySeconds: 60 });
+  const client = Client.connect({ url: [deadUrl, url], token: userToken(), retrySeconds: 60 });
   await client.count();
 
   const begun: unknown[] = [];

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Engine, query, type Schema, signal, update, workflow } from "fusee";
 import { z } from "zod";
-import { freePort } from "./support.js";
+import { authorization, freePort } from "./support.js";
 
 test("the document has each schema that offers JSON Schema, without its defaults", async (t) => {
   const order = z.object({
@@ -31,7 +31,9 @@ test("the document has each schema that offers JSON Schema, without its defaults
   const engine = await Engine.open({ dir: ":memory:", workflows, settings: { api } });
   t.after(() => engine.close());
 
-  const text = await (await fetch(`http://${api}/api/v1/openapi.json`)).text();
+  const text = await (
+    await fetch(`http://${api}/api/v1/openapi.json`, { headers: authorization() })
+  ).text();
 
   const { paths } = JSON.parse(text);
   const typeOf = (route: string) =>

@@ -22,7 +22,16 @@ import {
   workflow,
 } from "fusee";
 import { simulate } from "fusee/testing";
-import { all, FUSEE, freePort, pending, ROOT, temporaryDirectory, until } from "./support.js";
+import {
+  all,
+  FUSEE,
+  freePort,
+  pending,
+  ROOT,
+  temporaryDirectory,
+  until,
+  userToken,
+} from "./support.js";
 import { act } from "./thread-steps.js";
 
 class Basket extends Array<number> {
@@ -219,7 +228,7 @@ test("the error refuses each call through a host, and a client over HTTP warns o
   assert.equal(await engine.count(), 1);
   const before = lines().length;
 
-  const client = Client.connect({ url: `http://${api}` });
+  const client = Client.connect({ url: `http://${api}`, token: userToken() });
   await client.start(shop, "first", lossy);
   await client.start(shop, "second", lossy);
 

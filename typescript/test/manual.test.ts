@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Engine } from "fusee";
 import { modelServer, plan } from "./ai/model-server.js";
-import { FUSEE, freePort, Program, ROOT, temporaryDirectory, until } from "./support.js";
+import { FUSEE, freePort, Program, ROOT, temporaryDirectory, until, userToken } from "./support.js";
 
 const compiled = (name: string) => new URL(`../build/manual/${name}.js`, import.meta.url);
 const program = (t: TestContext, dir: string, name: string, ...parameters: string[]) =>
@@ -55,6 +55,7 @@ test("the guide's step worker serves a remote step, and ends at Ctrl-C", async (
     settings: { api: address },
   });
   t.after(() => engine.close());
+  process.env.API_TOKEN = userToken();
   const worker = program(t, temporaryDirectory(t), "worker", `http://${address}`);
   assert.equal(await worker.line("bill-7: "), "Ada owes €9.90");
   worker.child.kill("SIGINT");

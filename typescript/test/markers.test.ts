@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { Client, Engine, step, stream, voids, workflow } from "fusee";
-import { all, freePort } from "./support.js";
+import { all, authorization, freePort } from "./support.js";
 
 const numbers = stream<number>("numbers");
 let calls = 0;
@@ -30,7 +30,7 @@ test("a marker of an older engine spares the runs before a continue-as-new", asy
     await engine.get(chat, "a").result();
   }
   const older = createServer(async (request, response) => {
-    const answer = await fetch(`http://${api}${request.url}`);
+    const answer = await fetch(`http://${api}${request.url}`, { headers: authorization() });
     response.writeHead(answer.status, { "content-type": answer.headers.get("content-type") ?? "" });
     response.end((await answer.text()).replace(/,"void_after":\d+/g, ""));
   }).listen(port, "127.0.0.1");

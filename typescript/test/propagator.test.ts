@@ -16,7 +16,7 @@ import {
   workflow,
 } from "fusee";
 import { simulate } from "fusee/testing";
-import { causeOf, FUSEE, freePort, Program, temporaryDirectory } from "./support.js";
+import { causeOf, FUSEE, freePort, Program, temporaryDirectory, userToken } from "./support.js";
 
 const tenant = new AsyncLocalStorage<string | undefined>();
 const contextPropagator: ContextPropagator = {
@@ -95,7 +95,9 @@ test("a tenant travels from an HTTP client through an encrypting worker to a ste
   });
   const options = { url: `http://${api}`, contextPropagator };
   const stepWorker = StepWorker.start({ ...options, pool: "node", steps: [remote] });
-  await checkTours(Client.connect(options)).finally(() => stepWorker.close());
+  await checkTours(Client.connect({ ...options, token: userToken() })).finally(() =>
+    stepWorker.close(),
+  );
 });
 
 test("a faulty propagator fails the start or the attempt, and never changes a result", async () => {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { TestContext } from "node:test";
@@ -80,3 +80,12 @@ export class Program {
     return (await until(() => this.lines.find((one) => one.startsWith(start)))).slice(start.length);
   }
 }
+
+/** Returns the token of engines without configured authentication. Open one first. */
+export function userToken(): string {
+  const state = process.env.XDG_STATE_HOME || join(homedir(), ".local/state");
+  return readFileSync(join(state, "fusee/web-token"), "utf8").trim();
+}
+
+/** Returns the headers with that token. */
+export const authorization = () => ({ authorization: `Bearer ${userToken()}` });

@@ -14,7 +14,7 @@ import {
 } from "@opentelemetry/core";
 import { type ReadableSpan, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Client, Engine, StepWorker, step, workflow } from "fusee";
-import { freePort } from "./support.js";
+import { freePort, userToken } from "./support.js";
 
 trace.setGlobalTracerProvider(new TracerProvider());
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
@@ -44,7 +44,7 @@ async function open(t: TestContext): Promise<Client[]> {
   const worker = StepWorker.start({ url: `http://${api}`, pool: "node", steps: [query] });
   t.after(() => worker.close().then(() => engine.close()));
   await engine.serve({ pools: ["served"], steps: [query] });
-  return [engine, Client.connect({ url: `http://${api}` })];
+  return [engine, Client.connect({ url: `http://${api}`, token: userToken() })];
 }
 
 /** Runs the job in a new trace, and returns the caller's span and what the steps have seen. */

@@ -208,7 +208,7 @@ def _serve_web(
     logging.getLogger("uvicorn").setLevel(logging.WARNING)  # The banner reports the address.
     urls: dict[Address | None, str] = {}
     for address in filter(None, dict.fromkeys((ui, api))):
-        parts = {"ui": address == ui, "api": address == api}
+        parts = {"ui": address == ui, "api": address == api, "is_open": True}
         name = "the web UI" if parts["ui"] else "the HTTP API"
         try:
             try:

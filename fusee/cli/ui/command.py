@@ -38,6 +38,8 @@ from fusee.web import require_installed
 def ui(target: Target, listen: str, actions: bool, decrypt: bool) -> None:
     """Serve the web UI for a directory or a group, until Ctrl-C.
 
+    Unless authentication is configured, it prints a link that signs a browser in.
+
     This needs none of your code. A directory that no process has open is read from its files.
     """
     require_installed()

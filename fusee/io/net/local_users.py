@@ -1,4 +1,4 @@
-"""Find out which user has opened a TCP connection from this machine.
+"""Find out which user of this machine has the other end of a TCP connection.
 
 Every user of a machine can reach its loopback addresses. Without TLS, the owner of the socket at
 the other end is the only credential there is (N-18). Linux tells it through `sock_diag`. Where a
@@ -12,7 +12,11 @@ import socket
 import struct
 import sys
 from contextlib import suppress
-from typing import Any, Final, NamedTuple
+from ipaddress import ip_address
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST = 4, 20, 1
 _ALL_BITS: Final = 0xFFFF_FFFF
@@ -44,6 +48,12 @@ class End(NamedTuple):
         return cls(host.removeprefix(_MAPPED_PREFIX), address[1])
 
 
+class _Socket(NamedTuple):
+    state: int
+    user: int
+    inode: int
+
+
 def user_refusal(connection: socket.socket, setting: str) -> str | None:
     """Return why an accepted connection is not that of this user or root, or None if it is.
 
@@ -70,10 +80,39 @@ def user_refusal(connection: socket.socket, setting: str) -> str | None:
     )
 
 
+def is_own_listener(connection: socket.socket) -> bool:
+    """Return whether a connection leads to a port of this machine at which this user listens.
+
+    Only Linux tells the user, so elsewhere every loopback address counts.
+    """
+    server = End.of(connection.getpeername())
+    if not ip_address(server.host).is_loopback:
+        return False
+    if sys.platform != "linux":
+        return True
+    # An end that the server has not accepted yet has no owner, so this looks for the listener.
+    if found := _ask_kernel(server, End(bytes(len(server.host)), 0)):
+        return found.user == os.geteuid()
+    users = {
+        user
+        for local, remote, user in _sockets_in_table()
+        if not remote.port and local.port == server.port
+        if local.host == server.host or not any(local.host)
+    }
+    return users == {os.geteuid()}
+
+
 def user_by_netlink(client: End, server: End) -> int | None:
     """Ask the kernel for the owner of the client's socket. None if it names no process's socket."""
-    family = socket.AF_INET if len(client.host) == 4 else socket.AF_INET6
-    ends = _ENDS.pack(client.port, server.port, client.host, server.host)
+    found = _ask_kernel(client, server)
+    # A closed socket has no inode, and is shown as root's although its data can still arrive.
+    return found.user if found and found.inode and found.state != _TCP_LISTEN else None
+
+
+def _ask_kernel(local: End, remote: End) -> _Socket | None:
+    """Return the socket with these ends, or else the one that listens at `local`."""
+    family = socket.AF_INET if len(local.host) == 4 else socket.AF_INET6
+    ends = _ENDS.pack(local.port, remote.port, local.host, remote.host)
     request = _REQUEST.pack(family, socket.IPPROTO_TCP, _ALL_BITS, ends, 0, _ALL_BITS, _ALL_BITS)
     header = _HEADER.pack(_HEADER.size + len(request), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 0, 0)
     try:
@@ -84,22 +123,24 @@ def user_by_netlink(client: End, server: End) -> int | None:
         return None
     if _HEADER.unpack_from(answer)[1] != _SOCK_DIAG_BY_FAMILY:
         return None
-    state, user, inode = _ANSWER.unpack_from(answer, _HEADER.size)
-    # A closed socket has no inode, and is shown as root's although its data can still arrive.
-    # Without a connection, the kernel answers with a socket that listens at the client's port.
-    return user if inode and state != _TCP_LISTEN else None
+    return _Socket(*_ANSWER.unpack_from(answer, _HEADER.size))
 
 
 def user_by_table(client: End, server: End) -> int | None:
     """Like `user_by_netlink`, but search the list of all sockets."""
+    found = (user for *ends, user in _sockets_in_table() if ends == [client, server])
+    return next(found, None)
+
+
+def _sockets_in_table() -> Iterator[tuple[End, End, int]]:
+    """Yield both ends and the user of each socket that a process has open."""
     for name in ("tcp", "tcp6"):
         with suppress(OSError), open(f"/proc/self/net/{name}", encoding="ascii") as table:
             next(table, None)
             for line in table:
                 _, local, remote, _, _, _, _, user, _, inode, *_ = line.split()
-                if inode != "0" and _end_in(local) == client and _end_in(remote) == server:
-                    return int(user)
-    return None
+                if inode != "0":
+                    yield _end_in(local), _end_in(remote), int(user)
 
 
 def _end_in(text: str) -> End:

@@ -72,9 +72,9 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
             response = await answer_route(target, jobs, route, Request(scope, receive))
             await response(scope, receive, send)
 
-        return RequestGuard(answer, policy, _refusal, role=None)
+        return RequestGuard(answer, policy, _refusal, role=None, prefix=PREFIX)
 
-    guard = RequestGuard(app, policy, _refusal, is_public, role=None)
+    guard = RequestGuard(app, policy, _refusal, is_public, role=None, prefix=PREFIX)
     # Each remote step sends one of these requests, so they skip Starlette's router and middleware.
     direct = {(one.method, PREFIX + one.path): guarded(one) for one in steps.ROUTES}
 

@@ -47,6 +47,14 @@ fn lossy_proxy(address: String) -> String {
     })
 }
 
+/// Returns the options for an open engine that has no authentication configured.
+pub fn with_user_token(urls: &[&String]) -> HttpConfig {
+    let home = || format!("{}/.local/state", std::env::var("HOME").unwrap());
+    let state = std::env::var("XDG_STATE_HOME").unwrap_or_else(|_| home());
+    let token = std::fs::read_to_string(format!("{state}/fusee/web-token")).unwrap();
+    HttpConfig::new(urls.to_vec()).token(token.trim())
+}
+
 pub fn connect(config: HttpConfig) -> Result<Client, Failure> {
     Client::connect(config.reqwest(|builder| builder.no_proxy()))
 }
@@ -56,10 +64,10 @@ async fn every_call_takes_effect_once() -> Result<()> {
     let (address, dead) = (free_address(), format!("http://{}", free_address()));
     let _engine = Engine::open(counter_config().setting("api", &*address)).await?;
     let proxy = lossy_proxy(address.clone());
-    check(&connect(HttpConfig::new([&proxy]))?).await?;
+    check(&connect(with_user_token(&[&proxy]))?).await?;
 
     let start = async |urls: &[&String], patience| {
-        connect(HttpConfig::new(urls.to_vec()).retry_for(patience))?.start(COUNTER, "outage", &1).await
+        connect(with_user_token(urls).retry_for(patience))?.start(COUNTER, "outage", &1).await
     };
     assert_eq!(start(&[&dead], Duration::ZERO).await.unwrap_err().kind(), kind::ENGINE);
     assert_is(start(&[&proxy], Duration::ZERO).await, &[kind::OUTCOME_UNKNOWN]);

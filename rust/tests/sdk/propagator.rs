@@ -150,7 +150,7 @@ async fn the_encrypted_context_crosses_processes_a_restart_and_a_reset() -> Resu
         Engine::open(config.setting("encryption_key_file", &*keys))
     };
     let first = open().await?;
-    let client = crate::http::connect(client::HttpConfig::new([&url]).context_propagator(Tenants))?;
+    let client = crate::http::connect(crate::http::with_user_token(&[&url]).context_propagator(Tenants))?;
     let run = as_tenant(BAKERY, start(&client, look_everywhere())).await?;
     first.close().await?;
 

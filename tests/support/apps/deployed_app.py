@@ -38,11 +38,15 @@ def remove_package():
     Path("fusee.py").write_text("raise ImportError")  # It hides the installed package.
 
 
+def user_token():
+    return Path(os.environ["XDG_STATE_HOME"], "fusee", "web-token").read_text().strip()
+
+
 async def status_of(app, path):
     from httpx import ASGITransport, AsyncClient
 
     async with AsyncClient(transport=ASGITransport(app), base_url="http://127.0.0.1") as client:
-        return (await client.get(path)).status_code
+        return (await client.get(path, auth=("", user_token()))).status_code
 
 
 async def main():

@@ -13,6 +13,7 @@ from typing import Any
 from fusee import Context, Retry, Signal, Stream, step, workflow
 from tests.support.children import ROOT
 from tests.support.waiting import until
+from tests.support.web_token import authorization
 
 words = Stream[Any]("words")
 go_on = Signal[None]("go-on")
@@ -95,7 +96,9 @@ def listening(port, path, tls=None, **headers):
         connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=300, context=tls)
     try:
         connection.request(
-            "GET", path, headers={k.replace("_", "-"): v for k, v in headers.items()}
+            "GET",
+            path,
+            headers=authorization() | {k.replace("_", "-"): v for k, v in headers.items()},
         )
         with connection.getresponse() as response:
             assert response.status == 200, response.read()

@@ -6,6 +6,7 @@ import asyncio
 from http.client import HTTPConnection
 
 from tests.support.waiting import until
+from tests.support.web_token import authorization
 
 TIMEOUT_S = 300.0
 
@@ -14,7 +15,7 @@ def probe(address: str, path: str, method: str = "GET") -> tuple[int, str]:
     """Return the code and the text of an answer. Blocks the thread."""
     connection = HTTPConnection(address, timeout=TIMEOUT_S)
     try:
-        connection.request(method, path)
+        connection.request(method, path, headers=authorization())
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
     finally:

@@ -2,9 +2,12 @@
 import createClient from "openapi-fetch";
 import type { paths } from "./fusee.js";
 
-declare const process: { argv: string[] };
+declare const process: { argv: string[]; env: Record<string, string> };
 
-const fusee = createClient<paths>({ baseUrl: process.argv[2] });
+const fusee = createClient<paths>({
+  baseUrl: process.argv[2],
+  headers: { Authorization: `Bearer ${process.env.API_TOKEN}` },
+});
 const id = "eu/cart 7";
 const tea = { sku: "tea", price: "9.90" };
 

@@ -39,7 +39,7 @@ export interface Transport extends LossReporter {
 export interface HttpOptions {
   /** The address of the API, or one for each replica. The default is `http://127.0.0.1:7118`. */
   url?: string | readonly string[];
-  /** The token, if the API needs one. */
+  /** The token. Only `fusee dev` needs none. */
   token?: string;
   /** For how many seconds of each outage a call is repeated. The default is 30. */
   retrySeconds?: number;

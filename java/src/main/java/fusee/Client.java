@@ -27,7 +27,7 @@ import java.util.stream.Stream;
  * {@link CancellationException}; the call may still take effect. The engine's errors are in {@link fusee.errors}.
  *
  * <pre>{@code
- * Client client = Client.http("http://127.0.0.1:7118").build();
+ * Client client = Client.http("http://127.0.0.1:7118").token(token).build();
  * Run<String> run = client.start(CHECKOUT, "order-7", order, new StartOptions().withRequestId("click-1"));
  * }</pre>
  */

@@ -35,7 +35,7 @@ class CallTimeoutTest extends Scripts {
     void aTimeoutEndsOnlyTheWait(boolean isHttp) throws Exception {
         String address = freeAddress();
         try (Engine engine = builder().setting("api", address).open()) {
-            Client client = isHttp ? Client.http("http://" + address).build() : engine;
+            Client client = isHttp ? http("http://" + address).build() : engine;
             var run = start(client, ctx -> {
                 var pokes = new ArrayList<Integer>();
                 ctx.onUpdate(SLOW, text -> {
@@ -74,7 +74,7 @@ class CallTimeoutTest extends Scripts {
     void callsTimeOutWhileTheHostHangsAndAreSafeToRepeat(boolean isHttp) throws Exception {
         String address = freeAddress();
         try (Engine engine = builder().setting("api", address).open()) {
-            Client client = isHttp ? Client.http("http://" + address).build() : engine;
+            Client client = isHttp ? http("http://" + address).build() : engine;
             Client limited = client.withCallTimeout(SHORT);
             var other = limited.get("other");
             String id = register(ctx -> ctx.info().ordinal());

@@ -108,7 +108,7 @@ class ClientTest extends Scripts {
                                     exchange.getRequestMethod(),
                                     HttpRequest.BodyPublishers.ofByteArray(
                                             exchange.getRequestBody().readAllBytes()));
-                    for (String name : List.of("content-type", "idempotency-key", "last-event-id")) {
+                    for (String name : List.of("authorization", "content-type", "idempotency-key", "last-event-id")) {
                         Optional.ofNullable(exchange.getRequestHeaders().getFirst(name))
                                 .ifPresent(value -> request.header(name, value));
                     }
@@ -151,7 +151,7 @@ class ClientTest extends Scripts {
     }
 
     private static Client client(String way) {
-        return way.equals("host") ? engine : Client.http(lossy).build();
+        return way.equals("host") ? engine : http(lossy).build();
     }
 
     private static long count(Context ctx, long initial) {
@@ -331,8 +331,8 @@ class ClientTest extends Scripts {
                         FuseeException.class, () -> builder.build().start(COUNTER, "outage", 1L))
                 .type();
         assertEquals("EngineError", failure.apply(Client.http(dead).retryFor(Duration.ZERO)));
-        assertEquals("OutcomeUnknown", failure.apply(Client.http(lossy).retryFor(Duration.ZERO)));
-        assertEquals("AlreadyRunning", failure.apply(Client.http(dead, direct)));
+        assertEquals("OutcomeUnknown", failure.apply(http(lossy).retryFor(Duration.ZERO)));
+        assertEquals("AlreadyRunning", failure.apply(http(dead, direct)));
         assertEquals("ConfigError", failure.apply(Client.http("127.0.0.1:1")));
     }
 

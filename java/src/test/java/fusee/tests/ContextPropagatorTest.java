@@ -175,7 +175,7 @@ class ContextPropagatorTest extends Scripts {
                         .contextPropagator(WITH_MDC)
                         .step(remote, none -> MDC.get(TENANT))
                         .open()) {
-            Client client = Client.http("http://" + address)
+            Client client = http("http://" + address)
                     .propagator(trace)
                     .contextPropagator(WITH_MDC)
                     .build();

@@ -54,7 +54,7 @@ class ResultsTest extends Scripts {
                 .step(CHARGE, ResultsTest::charge)
                 .step(ADD, ResultsTest::add)
                 .open();
-        client = Client.http("http://" + address).build();
+        client = http("http://" + address).build();
     }
 
     @AfterAll

@@ -1,6 +1,7 @@
 package fusee.tests;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -149,6 +150,13 @@ abstract class Scripts {
         try (var socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
             return "127.0.0.1:" + socket.getLocalPort();
         }
+    }
+
+    /** Begins a client of an open engine that has no authentication configured. */
+    static Client.Builder http(String... urls) {
+        String home = System.getenv("HOME") + "/.local/state";
+        Path file = Path.of(System.getenv().getOrDefault("XDG_STATE_HOME", home), "fusee", "web-token");
+        return Client.http(urls).token(assertDoesNotThrow(() -> Files.readString(file)).strip());
     }
 
     /** Returns the command for another JVM, with some folders or jars before this one's class path. */
