@@ -162,7 +162,7 @@ test-compat: old-python ## test what each release stored and offered, and the up
 	@$(PYTEST) $(COMPAT_TESTS)
 
 # CI runs test-compat as two stages. The second has the slow tests of the releases before the last.
-QUICK_COMPAT := not slow or dc66346a
+QUICK_COMPAT := not slow or 52e3cb36
 
 test-compat-quick: $(DEV)
 	@$(PYTEST) -k '$(QUICK_COMPAT)' $(COMPAT_TESTS)

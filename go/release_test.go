@@ -31,6 +31,7 @@ func TestTheReleases(t *testing.T) {
 	// The releases take turns, because their runs have the same IDs in the table of scripts.
 	t.Run("0.4.0", func(t *testing.T) { testRelease(t, "dbf1cead", true) })
 	t.Run("0.5.0", func(t *testing.T) { testRelease(t, "dc66346a", false) })
+	t.Run("0.6.0", func(t *testing.T) { testRelease(t, "52e3cb36", false) })
 }
 
 // testRelease crosses this SDK with a release. The first release of the SDK held runs, refused

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ci import ROOT
 
-LAST_RELEASE = "dc66346a"
+LAST_RELEASE = "52e3cb36"
 
 
 class GitError(Exception):

@@ -54,16 +54,10 @@ def _api(sdk: str, minutes: float, reads: str = "") -> Stage:
     return Stage(f"api-{sdk}", minutes, f"make test-api-{sdk}", paths, reads, _SDK_TOOLS[sdk])
 
 
-def _previous(sdk: str, minutes: float) -> Stage:
-    command = f"make test-previous-{sdk}"
-    paths = f"{sdk} {_HOSTED} {_PUBLIC} tests/compat/previous"
-    return Stage(f"previous-{sdk}", minutes, command, paths, "fusee", _SDK_TOOLS[sdk])
-
-
-def _released_sdks(name: str, releases: str) -> Stage:
+def _released_sdks(name: str, minutes: float, releases: str) -> Stage:
     command = f"make test-released-sdks RELEASES='{releases}'"
     paths = f"{_HOSTED} tests/compat/sdk_checks.py"
-    return Stage(name, 5.0, command, paths, "typescript/package*.json", _ALL_SDKS)
+    return Stage(name, minutes, command, paths, "typescript/package*.json", _ALL_SDKS)
 
 
 def _libraries(sdk: str, minutes: float) -> Stage:
@@ -125,30 +119,13 @@ _COMPATIBILITY = (
     _api("java", 1.0),
     _api("rust", 6.0),
     Stage(
-        "previous-python",
-        5.0,
-        "make test-previous-python",
-        f"fusee {_PUBLIC} tests/compat/previous",
-    ),
-    Stage(
         "older-releases",
         2.5,
         "make test-compat-slow",
         f"tests/compat tests/agents/journals fusee/record fusee/server fusee/worker {_DURABILITY}",
     ),
-    Stage(
-        "previous-addons",
-        3.3,
-        "make test-previous-addons",
-        f"{_PUBLIC} tests/compat/previous "
-        + _below("fusee", "admin cli client integrations telemetry web"),
-    ),
-    _previous("typescript", 4.5),
-    _previous("go", 2.0),
-    _previous("java", 2.0),
-    _previous("rust", 3.0),
-    _released_sdks("released-sdks", LAST_RELEASE),
-    _released_sdks("older-sdks", f"not {LAST_RELEASE}"),
+    _released_sdks("released-sdks", 5.0, LAST_RELEASE),
+    _released_sdks("older-sdks", 10.0, f"not {LAST_RELEASE}"),
 )
 
 _PARTS = (

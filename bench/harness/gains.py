@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from bench.harness.rows import Limit, Row
 from bench.harness.stats import median_interval, p50
 
-BASELINES = ("dbf1cead", "dc66346a")
+BASELINES = ("dbf1cead", "dc66346a", "52e3cb36")
 """The releases that have been the baseline. Only gains over one of them are published."""
 REFERENCE = BASELINES[-1]
 """The default baseline, which is the previous release."""

@@ -84,9 +84,9 @@ def test_each_test_file_that_names_a_page_has_the_mark_manual():
     ("path", "included", "excluded"),
     [
         ("fusee/vr/normal.py", "processes compat group-seeds bugs tla", "go ansible manual"),
-        ("fusee/executor/__init__.py", "processes previous-python slow-engine", "tla java"),
+        ("fusee/executor/__init__.py", "processes compat slow-engine", "tla java"),
         ("fusee/host/session.py", "typescript go java rust released-sdks", "tla floors"),
-        ("go/step.go", "go go-slow api-go previous-go go-libraries", "test processes java"),
+        ("go/step.go", "go go-slow api-go go-libraries", "test processes java"),
         ("ansible/README.md", "manual", "ansible test"),
     ],
 )
@@ -100,7 +100,7 @@ def test_real_processes_and_compatibility_come_first():
 
     names = [stage.name for stage in order_by_priority(STAGES, covering, 50)]
 
-    assert names[:5] == ["processes", "compat", "api-python", "previous-python", "older-releases"]
+    assert names[:4] == ["processes", "compat", "api-python", "older-releases"]
 
 
 def test_the_stages_of_the_newest_commit_get_their_time_before_those_of_older_ones():

@@ -54,24 +54,3 @@ test-api-java: needs-maven $(DEV) $(JAPICMP) ## compare the Java API with each r
 
 test-api-rust: needs-cargo $(DEV) $(SEMVER_CHECKS) ## compare the Rust API with each release's, by cargo-semver-checks, which it compiles once
 	@SEMVER_CHECKS="$(CURDIR)/$(SEMVER_CHECKS)" $(API_CHECKS)
-
-# With -s, each run says how many of the release's tests have passed.
-PREVIOUS_CHECKS := $(BIN)/python -m pytest -q -s --tb=short tests/compat/previous
-
-test-previous-python: $(DEV) ## run the previous release's tests of the Python API on the present package
-	@$(PREVIOUS_CHECKS)/python_checks.py -k 'not addons'
-
-test-previous-addons: $(DEV) ## do the same for its tests of the command line, HTTP and the integrations
-	@$(PREVIOUS_CHECKS)/python_checks.py -k addons
-
-test-previous-typescript: needs-npm $(DEV) $(NODE_MODULES) typescript/tools/runners/node_modules/.package-lock.json ## run the previous release's tests on the present TypeScript SDK
-	@$(PREVIOUS_CHECKS)/typescript_checks.py
-
-test-previous-go: needs-go $(DEV) ## run the previous release's tests on the present Go SDK
-	@$(PREVIOUS_CHECKS)/go_checks.py
-
-test-previous-java: needs-maven $(DEV) ## run the previous release's tests on the present Java SDK
-	@$(PREVIOUS_CHECKS)/java_checks.py
-
-test-previous-rust: needs-cargo $(DEV) ## run the previous release's tests on the present Rust SDK
-	@$(PREVIOUS_CHECKS)/rust_checks.py

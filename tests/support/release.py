@@ -20,12 +20,15 @@ TYPESCRIPT_RELEASE = "37b37ff3"
 """The release of format level 5, which is the first with the TypeScript SDK."""
 FIVE_LANGUAGES_RELEASE = "dbf1cead"
 """The release of format level 6, which is the first with the SDKs for Go, Java and Rust."""
+PYTHON_315_RELEASE = "52e3cb36"
+"""The release of format level 8, which is the first that needs Python 3.15."""
 RELEASES = {
     RELEASE: 1,
     SERVER_RELEASE: 4,
     TYPESCRIPT_RELEASE: 5,
     FIVE_LANGUAGES_RELEASE: 6,
     "dc66346a": 7,
+    PYTHON_315_RELEASE: 8,
 }
 """The commit and the format level of each release, the oldest first. Append each new release."""
 PREVIOUS_RELEASE = list(RELEASES)[-1]
@@ -73,8 +76,10 @@ def old_python() -> Path:
 
 
 def old_python_environment(directory: Path, commit: str = RELEASE) -> dict[str, str]:
-    """Unpack a release, and return its environment, for which `python_of` is the old Python."""
+    """Unpack a release, and return its environment, for which `python_of` is its Python."""
     environment = release_environment(unpack_release(directory, commit))
+    if commit in releases_since(PYTHON_315_RELEASE):
+        return environment
     return {**environment, "RELEASE_PYTHON": str(old_python())}
 
 

@@ -418,8 +418,9 @@ def test_a_disk_without_room_is_refused(tmp_path, flooded):
         subprocess.run(["umount", place], check=True)
 
 
-def test_a_group_of_the_last_release_is_compacted_before_its_upgrade_is_final(tmp_path):
-    release = release_environment(unpack_release(tmp_path / "release", PREVIOUS_RELEASE))
+def test_a_group_of_a_release_without_compaction_is_compacted_before_its_upgrade_is_final(tmp_path):
+    commit = "dc66346a"
+    release = release_environment(unpack_release(tmp_path / "release", commit))
     with shop(tmp_path, NAMES) as group:
         for name in NAMES:
             group.start(name, release)
@@ -448,7 +449,7 @@ def test_a_group_of_the_last_release_is_compacted_before_its_upgrade_is_final(tm
         done = group.command("compact", "--trim-log")
 
         assert done.exit_code == 0, done.output
-        assert group.document("status")["format_level"] == RELEASES[PREVIOUS_RELEASE]
+        assert group.document("status")["format_level"] == RELEASES[commit]
         for name in NAMES:
             restart(name, release)
         finish_orders("back")

@@ -34,7 +34,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** This SDK continues the runs of each release, and works with its host. Both come from git. */
 @Tag("slow")
 @ParameterizedClass
-@ValueSource(strings = {ReleaseTest.FIRST, "dc66346a"})
+@ValueSource(strings = {ReleaseTest.FIRST, "dc66346a", "52e3cb36"})
 class ReleaseTest extends Scripts {
     /** Release 0.4.0 held runs, refused values and skipped signals that the later ones accept. */
     static final String FIRST = "dbf1cead";
