@@ -1181,6 +1181,8 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     """A run that is held as `moved-input` stops comparing its earlier inputs. Needs level 6."""
     start: Literal["", "repeat", "new"] = ""
     """What the start of a run means that is held for `start-taken-as-new`. Needs level 7."""
+    accepted_code: Annotated[str, Meta(max_length=64)] = ""
+    """A run that is held for this diagnostic goes on, and only warns of it. Needs level 9."""
 
     traits = replace(ResetRequest.traits, feature="retry()")
 
@@ -1189,6 +1191,10 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
         if self.start and format_level < FormatLevel.DECIDED_STARTS:
             raise UpgradeRequired(
                 level_needed("deciding about a start", FormatLevel.DECIDED_STARTS)
+            )
+        if self.accepted_code and format_level < FormatLevel.ACCEPTED_CODES:
+            raise UpgradeRequired(
+                level_needed("accepting a diagnostic", FormatLevel.ACCEPTED_CODES)
             )
         super().check_level(format_level)
 

@@ -569,7 +569,7 @@ class Archiver:
         others = {name: known for name, known in self._errors.items() if name != activity}
         if error is None:
             if self._log_due_s.pop(activity, None) is not None and not others:
-                LOGGER.diagnose("backup-works-again", "the backup works again")
+                LOGGER.info("the backup works again")
             self._errors = others
             return
         is_expected = isinstance(error, ArchiveError)

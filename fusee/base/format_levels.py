@@ -224,7 +224,9 @@ class FormatLevel(IntEnum):
     """An abandoned child begins a new count of depth, and a long default ID is shortened."""
     LARGE_FILES_LINK = 8
     """The message of `PayloadTooLarge`, which code may pass to a step, links to a recipe."""
-    WAIVED_DIAGNOSTICS = 9
+    STRICT_REPLAYS = 9
+    """The diagnostics of a run's replay are errors by default."""
+    ACCEPTED_CODES = 9
     """A run records the diagnostics past which an operator has let it go on."""
     CHECKED_CODE = 9
     """A run is held if its code reads the clock, draws a random value or has an effect."""

@@ -120,9 +120,9 @@ def _newest() -> Tracker:
     return (_trackers() or [PROCESS])[-1]
 
 
-def diagnose_definition(code: str, text: str) -> None:
+def diagnose_definition(code: str, text: str, *, is_strict: bool = False) -> None:
     """Report a diagnostic that may come before any setting is known, as at an import."""
-    finding = Finding(code, text, subject=text, logger="fusee")
+    finding = Finding(code, text, subject=text, logger="fusee", is_strict=is_strict)
     if len(_definitions) < DEFINITIONS_MAX:
         _definitions[finding] = None
     if _trackers():
@@ -134,7 +134,7 @@ def attach(tracker: Tracker) -> None:
     tracker.take_opening(PROCESS)
     for finding in _definitions.copy():
         emit(tracker.note(finding))
-        if tracker.policy.stops(finding.code):
+        if tracker.policy.stops(finding.code, is_strict=finding.is_strict):
             raise ConfigError(stop_text(finding))
     _open.append(ref(tracker, _forget))
 

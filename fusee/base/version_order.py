@@ -57,7 +57,7 @@ def unordered_text(name: str, versions: Iterable[str], chosen: str) -> str:
     """Return the warning for a choice among versions that have no order."""
     return (
         f"the versions {', '.join(versions)} of workflow {name!r} have no order, so a run that"
-        f" names none gets {chosen}; name the version, or number the versions"
+        f" names none would get {chosen}; name the version, or number the versions"
     )
 
 

@@ -22,6 +22,7 @@ from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import RefusalKind
 from fusee.api import requests
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.policy import check_code
 from fusee.base.durations import instant_us
 from fusee.base.errors import BadQuery, KeyMissing, UpgradeRequired
 from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX, TIME_SLICE_NS
@@ -135,9 +136,9 @@ def signal(name: str, payload: bytes, request_id: str) -> requests.SignalRequest
     return requests.SignalRequest("", None, name, payload, _id_of(name, request_id).hex())
 
 
-def retry(request_id: str) -> requests.RetryRequest:
+def retry(request_id: str, accepted_code: str = "") -> requests.RetryRequest:
     """Return the template of a retry."""
-    return requests.RetryRequest("", 1, _id_of("retry", request_id), 1)
+    return requests.RetryRequest("", 1, _id_of("retry", request_id), 1, accepted_code=accepted_code)
 
 
 def delete() -> requests.DeleteRequest:
@@ -207,6 +208,8 @@ def _scope_of(template: requests.Request[Any], query: str) -> str:
         return f"status = 'failed' AND run.dismissed = {str(not template.is_dismissed).lower()}"
     if not isinstance(template, requests.RetryRequest):
         return ""
+    if template.accepted_code:
+        return f"held = 'diagnostic:{check_code(template.accepted_code)}'"
     # A time limit may end runs on purpose, so the query must ask for those runs.
     timed_out = f" OR {_TIMED_OUT}" if "'timed_out'" in query.lower() else ""
     return f"status = 'failed' OR held IS NOT NULL{timed_out}"
@@ -270,10 +273,11 @@ async def _open_rows(
         if row.id not in listed:
             yield row
         if (read := read + 1) > RELISTED_FACTOR_MAX * len(listed):
-            LOGGER.diagnose(
+            LOGGER.diagnose_or_refuse(
                 "incomplete-bulk-call",
                 "runs start or continue as new faster than a bulk call can list them, so the call"
                 " may miss some of them. Repeat it, with the same ID if it is a signal",
+                error=ValueError,
             )
             return
 

@@ -126,7 +126,9 @@ def check_own_arguments(core: Core, registry: Registry, request: CheckStartReque
     """Choose the version, and encode the arguments. Raises `UnknownWorkflow`, `PayloadMismatch`."""
     name, data = request.workflow, request.input or b""
     registry.check_known(name)
-    workflow = registry.find(name, request.version or registry.newest(name).version)
+    workflow = registry.find(
+        name, request.version or registry.choose(name, error=ValueError).version
+    )
     if workflow is None:
         known = ", ".join(registry.versions(name))
         raise UnknownWorkflow(

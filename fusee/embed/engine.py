@@ -237,13 +237,12 @@ class Engine(OpenableEngine):
             accept_inputs_for: The builds whose deploy has moved inputs on purpose. A replay does
                 not compare the inputs that a run had recorded before such a build took it over.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
-                its run, or refuses its call or the opening (docs/fix/diagnostics.md). The opening
-                also checks the workflows' source (docs/reference/changing-code.md). The default is
-                False.
+                its run, or refuses its call or the opening (docs/fix/diagnostics.md). The default
+                is True, except for the replays of runs that began below format level 9.
             diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
             deploy_check: Replay the open runs before this build gets any work. If it cannot
                 continue them, a standalone engine does not open, and a replica or a worker is not
-                ready (docs/reference/changing-code.md). The default is False.
+                ready (docs/reference/changing-code.md). It is on by default for those two.
             deploy_check_timeout: How long that check may take. The default is 20 s.
             record_errors_on_close: Record the error of a step that fails while the engine closes.
                 By default that step runs again, because the shutdown may have caused the error.
@@ -790,7 +789,7 @@ def backend_opener(
             open_directory_backend,
             Path(path),
             keeps_level=keeps_level,
-            defers_level=config.deploy_check and not keeps_level,
+            defers_level=bool(config.deploy_check) and not keeps_level,
         )
     # Imported here because a standalone engine needs neither sockets nor TLS.
     from fusee.runtime.backends.replicated import open_replicated_backend

@@ -230,6 +230,7 @@ class Core:
         "diagnostics",
         "draining",
         "encryption",
+        "fails_held_waits",
         "fleets",
         "gate",
         "has_left_calls",
@@ -281,6 +282,7 @@ class Core:
         checks_inputs: bool = True,
         build: str | None = None,
         accepted_builds: Sequence[str] = (),
+        fails_held_waits: bool = False,
     ) -> None:
         self.accepted_builds = accepted_builds
         """The setting `accept_inputs_for`."""
@@ -308,6 +310,8 @@ class Core:
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unobserved_failure: Callable[[tuple[str, str]], object] = _ignore_failure
         """Called with the key and the error of a run that failed while no caller waited for it."""
+        self.fails_held_waits = fails_held_waits
+        """Whether a wait for a held run raises `RunHeld`. In memory, no deploy can free it."""
         self.on_hold: Callable[[RunState], None] | None = None
         """Called when a run has been held."""
         self.shards: set[int] | None = None

@@ -180,6 +180,10 @@ class PendingItems(Protocol):
         """Note that a condition is true when the code reaches it."""
         ...
 
+    def check(self, program: Program) -> None:
+        """Report a guess about which items are new, at the end of a replay."""
+        ...
+
     def append(self, *, is_end: bool = False) -> None:
         """Append the new items, after the turn's records. `is_end` says that the run ends next."""
         ...
@@ -196,6 +200,8 @@ class Program(Protocol):
     """Whether the main task has ended. Handlers and cleanup tasks may still run."""
     leaves_tasks: bool
     """Whether other tasks were unfinished when `ending` was set."""
+    is_cancelling_tasks: bool
+    """Whether the code has returned, and the cleanup of the tasks that it has left goes on."""
     cancelled_children: int
     """How many children the code has cancelled that have not ended yet."""
     items: PendingItems | None
@@ -267,6 +273,10 @@ class Program(Protocol):
 
     def signature_at(self, position: int) -> CallSignature | None:
         """Return the signature of the step or child that a replayed turn has called, if known."""
+        ...
+
+    def has_work_in_progress(self) -> bool:
+        """Return whether some task awaits a child, a message, or a step that is not read-only."""
         ...
 
     def unfinished_tasks(self) -> str:

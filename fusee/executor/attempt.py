@@ -350,14 +350,14 @@ class Attempt(ObservedStep):
         """Log a diagnostic, or keep an error for the attempt's end (DG-3). Thread-safe."""
         task = self.task
         finding = replace(finding, run_key=task.run_key, workflow=task.started.workflow)
-        if self._host.diagnostics.policy.stops(finding.code) and not self.is_lost:
+        if self.is_error(finding.code) and not self.is_lost:
             task.finding = task.finding or finding
         else:
             emit(self._host.diagnostics.note(finding))
 
     def is_error(self, code: str) -> bool:
         """Return whether the settings let a diagnostic hold the run."""
-        return self._host.diagnostics.policy.stops(code)
+        return self._host.diagnostics.policy.stops(code) and code not in self.task.accepted_codes
 
     def has_code_around(self, function: Callable[..., Any]) -> bool:
         """Return whether a decorator or interceptor surrounds the `@db.step` of this function."""

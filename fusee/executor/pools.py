@@ -37,6 +37,7 @@ from fusee.api.step_documents import (
     read_write,
 )
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
     DecodeError,
     PayloadError,
@@ -194,7 +195,10 @@ class RemoteAttempts:
         if spec.is_elsewhere:
             data = plain_payload(bytes(_read_arguments(data)["input"]))
         elif self._modules.get((pool, spec.name)) != spec.fn.__module__:
-            self._note_module(spec, pool)
+            self._note_module(attempt, spec, pool)
+            if task.finding is not None:
+                self._reporter.abandon(attempt)
+                return
         task.pool, task.awaits_pool = pool, True
         # After a restore, or in a new directory, a key may return with another input (RP-2).
         started = task.started
@@ -253,19 +257,18 @@ class RemoteAttempts:
                 _end_wait(remote)
                 self._change(remote, "waiting")  # The broker answers "idle".
 
-    def _note_module(self, spec: StepSpec, pool: str) -> None:
-        """Warn if two modules have this step. It is no error, as one may be a stub or a copy."""
+    def _note_module(self, attempt: Attempt, spec: StepSpec, pool: str) -> None:
+        """Report an attempt whose step has the name of one in another module."""
         key, module = (pool, spec.name), spec.fn.__module__
         if len(self._modules) >= OFFERS_MAX:
             self._modules.clear()
         if (first := self._modules.setdefault(key, module)) != module:
             text = (
-                "modules %s and %s both have a step '%s' in pool '%s', and a step worker runs its"
-                " one function for both; if they differ, give one of them another pool or name"
+                f"modules {first} and {module} both have a step '{spec.name}' in pool '{pool}', and"
+                " a step worker runs its one function for both; if they differ, give one of them"
+                " another pool or name"
             )
-            LOGGER.diagnose(
-                "ambiguous-remote-step", text, first, module, spec.name, pool, subject=key
-            )
+            attempt.take_finding(Finding("ambiguous-remote-step", text, key, logger="fusee"))
 
     def _limits_of(self, task: StepTask) -> list[tuple[LimitRule, str | None]]:
         """Return the concurrency limits of a step. A server gets only the digest of a key."""

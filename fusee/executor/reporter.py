@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.diagnostics.entry import INFO, Finding
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed
 from fusee.base.exceptions import add_note
 from fusee.base.format_levels import (
@@ -149,10 +149,8 @@ class Reporter:
 
     def log_discarded(self, attempt: Attempt, why: str) -> None:
         """Say that a function has ended, and that its outcome does not count."""
-        text = f"the outcome of step '{attempt.name}' of run {attempt.task.run_key} is discarded"
-        attempt.take_finding(
-            Finding("outcome-discarded", f"{text}, because {why}", level=INFO, logger="fusee")
-        )
+        text = "the outcome of step '%s' of run %s is discarded, because %s"
+        LOGGER.info(text, attempt.name, attempt.task.run_key, why)
 
     def restart(self, attempt: Attempt, writer: str = "") -> bool:
         """Give readers the restart markers of a step. If they do not fit, fail it instead."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec import Raw
 
@@ -15,6 +15,9 @@ from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
 from fusee.record.codec.payload import Codec
 from fusee.sdk.messages import Signal
+
+if TYPE_CHECKING:
+    from fusee.host.codecs import RawCodec
 
 Exchange = Callable[[Check], list[AnyCommand]]
 """Sends an event, and returns the program's commands."""
@@ -47,6 +50,6 @@ def checked_signal(
         return value
 
     signal = Signal[Any](name)
-    signal.codec = copy.copy(codec)
-    signal.codec.decode, signal.codec.label = decode, "its schema"
+    signal.codec = checking = cast("RawCodec", copy.copy(codec))
+    checking.decode, checking.label, checking.has_schema = decode, "its schema", True
     return signal

@@ -77,7 +77,7 @@ def _is_surely_readable(data: bytes) -> bool:
 class RawCodec(Codec):
     """Converts between a payload and a value of the program's. It takes only checked values."""
 
-    __slots__ = ("_is_plain", "_limit")
+    __slots__ = ("_is_plain", "_limit", "has_schema")
 
     def __init__(self, where: str, limit: int, *, is_plain: bool) -> None:
         """With `is_plain`, the program neither reads nor writes tags."""
@@ -86,6 +86,13 @@ class RawCodec(Codec):
         self.encode, self.roundtrip = self._encode, self._roundtrip
         self.decode = self.decode_stored = self._decode
         self.snapshot = self._snapshot
+        self.has_schema = False
+        """Whether `decode` has the program check each value."""
+
+    @property
+    def is_unchecked(self) -> bool:
+        """See `Codec.is_unchecked`."""
+        return not self.has_schema
 
     def has_tag_key(self, data: bytes) -> bool:
         """Return whether a payload and the program's value may differ."""

@@ -16,6 +16,7 @@ from fusee.host.messages import outgoing
 from fusee.runtime.config import EngineConfig, policy_of
 
 if TYPE_CHECKING:
+    from fusee.base.diagnostics.policy import Policy
     from fusee.host.messages import incoming
     from fusee.host.pipe import Pipe
 
@@ -31,6 +32,11 @@ def begin_diagnostics(pipe: Pipe, opening: incoming.Open, config: EngineConfig) 
         logging.getLogger("fusee").propagate = False
     for one in opening.diagnostics:
         diagnose_definition(one.code, one.text)
+
+
+def actions_for_program(policy: Policy) -> dict[str, str]:
+    """Return the user's actions, and that of the one code for which an SDK refuses a value."""
+    return {**policy.actions, "lossy-value": policy.action("lossy-value")}
 
 
 def report(message: incoming.Diagnostic) -> None:

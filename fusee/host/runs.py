@@ -650,7 +650,8 @@ class HostedRun:
         if error is not None:
             event.error, event.asks_classes = error_of(error), True
             self._failed.append(op.position)
-            if not self._ends:  # The workflow and its handlers have ended.
+            # The workflow and its handlers have ended. After a failure, the engine cancels steps.
+            if not (self._ends or self._has_failed()):
                 text = "%s has failed after the workflow's end, so nothing awaits it: %s"
                 self._context.log.diagnose(
                     "unawaited-failure", text, operation_text(op.kind, op.name), text_of(error)
@@ -665,6 +666,10 @@ class HostedRun:
             operations.delivered = event.value
             self._turn(event)
             operations.delivered = NO_VALUE
+
+    def _has_failed(self) -> bool:
+        ending = self.activation.ending
+        return ending is not None and ending.status in (Status.FAILED, Status.CANCELLED)
 
     def _apply(self, command: commands.AnyCommand) -> None:
         """Apply a command that gets no result."""

@@ -35,7 +35,7 @@ from fusee.embed.engine import Engine, backend_opener
 from fusee.embed.ignored_variables import refuse_ignored_variables
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
-from fusee.host.diagnostics import begin_diagnostics
+from fusee.host.diagnostics import actions_for_program, begin_diagnostics
 from fusee.host.hang_cause import ProgramHangCause
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
@@ -298,7 +298,7 @@ class Session:
             await asyncio.wait((entering,))
         if not entering.cancelled():
             entering.result()
-            self._pipe.send(outgoing.Opened(dict(engine.config.diagnostics or {})))
+            self._pipe.send(outgoing.Opened(actions_for_program(policy_of(engine.config))))
             if self._clock is not None:
                 self._start(self._clock.skip_while_awaited(engine.runtime))
         while not self._close.done():

@@ -12,7 +12,7 @@ from fusee.base.errors import ConfigError, EngineStopped
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import PROCESS
 from fusee.base.names import check_name
-from fusee.host.diagnostics import report
+from fusee.host.diagnostics import actions_for_program, report
 from fusee.host.messages import incoming, outgoing
 from fusee.host.pool_attempts import run_in_program
 from fusee.io.encryption.keys import cipher_of, read_key_file
@@ -98,7 +98,7 @@ class HostedStepWorker:
     # ------------------------------------------------------------ in the step worker's threads
 
     def _on_ready(self) -> None:
-        opened = outgoing.Opened(dict(PROCESS.policy.actions))
+        opened = outgoing.Opened(actions_for_program(PROCESS.policy))
         self._pipe.loop.call_soon_threadsafe(self._pipe.send, opened)
 
     def _fail(self, error: Exception) -> None:

@@ -152,6 +152,7 @@ class History(msgspec.Struct):
     status_text: bytes | None = None
     stage: int = Stage.RUNNING
     start_meaning: StartMeaning = ""
+    accepted_codes: tuple[str, ...] = ()
     hangs: tuple[Hung, ...] = ()
     """The workers that the run has hung since its start or its last retry."""
     stalls: tuple[Stalled, ...] = ()
@@ -438,6 +439,8 @@ def _add_resumption(history: History, record: AnyRecord) -> None:
     elif isinstance(record, Resumed) and record.request_id:
         history.hangs = ()
         history.start_meaning = record.start or history.start_meaning
+        if record.accepted_code:
+            history.accepted_codes += (record.accepted_code,)
         if record.accepts_inputs:
             history.accepted_to = history.position_last
 

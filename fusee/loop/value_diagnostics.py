@@ -17,5 +17,5 @@ def install_value_diagnostics() -> None:
 
 def _diagnose(code: str, text: str) -> None:
     """Outside turns and local steps no run can be held, so an error refuses a lossy value."""
-    error = PlanError if code == "lossy-value" else None
+    error = PlanError if code in ("lossy-value", "lost-class") else None
     logger("fusee.workflow").diagnose(code, text, subject=text, error=error)

@@ -105,8 +105,7 @@ class ChangeReporter:
 
     def _report_return(self, now_ns: int) -> None:
         state = self._state
-        LOGGER.diagnose(
-            "quorum-restored",
+        LOGGER.info(
             "replica %s: quorum restored after %.1f s; the primary is %s in view %d",
             self._name(state.slot),
             self._outage_s(now_ns),

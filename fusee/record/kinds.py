@@ -506,6 +506,8 @@ class Resumed(Record, frozen=True, tag=34):
     """Set once a step has survived its first 10 s, and during a wait. From format level 6 on."""
     start: StartMeaning = ""
     """What the operator has said about the run's start (DB-32). From format level 7 on (K-4)."""
+    accepted_code: str = ""
+    """The diagnostic that is only a warning for this run now (DG-7). From format level 9 on."""
 
 
 class Hung(Record, frozen=True, tag=49):

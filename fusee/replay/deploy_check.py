@@ -31,7 +31,6 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.encryption.policy import hold_text_without_data
 from fusee.engine.program import detailed
-from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.runs.reserved_ids import is_schedule
 from fusee.engine.runs.run_index import NothingStored
 from fusee.engine.runs.run_state import RunState
@@ -252,8 +251,7 @@ class DeployCheck:
         found = _Findings(survey := await source.survey(half_s))
         slices = Slices(self.environment, self._limit_s - min(time() - began_s, half_s))
         for schedule in survey.schedules:
-            if (fault := self._fault_of_schedule(schedule)) is not None:
-                found.add(schedule, fault)
+            self._warn_if_without_code(schedule)
         for nth, key, lacks_code in self._in_order(survey.places):
             code = survey.places[nth].workflow, survey.places[nth].version
             has_limit = is_bounded or code in found.checked_code
@@ -289,13 +287,17 @@ class DeployCheck:
                 if key is not None:
                     yield nth, key, lacks[nth] and not depth
 
-    def _fault_of_schedule(self, needed: ScheduledCode) -> DeployFault | None:
+    def _warn_if_without_code(self, needed: ScheduledCode) -> None:
+        """It is no fault, because a release that removes a job may delete its schedule itself."""
         versions = self._registry.versions(needed.workflow)
-        if versions and needed.version in (None, *versions):
-            return None
-        code = needed.workflow + ("" if needed.version is None else f"@{needed.version}")
-        text = f"it starts {code}, which this build does not register"
-        return DeployFault(f"schedule {needed.schedule}", NO_CODE, text)
+        if not (versions and needed.version in (None, *versions)):
+            LOGGER.diagnose(
+                "schedule-without-code",
+                "schedule %s starts %s, which this build does not register",
+                needed.schedule,
+                needed.workflow + ("" if needed.version is None else f"@{needed.version}"),
+                subject=needed.schedule,
+            )
 
     async def _check_run(
         self,

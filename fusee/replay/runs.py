@@ -15,7 +15,7 @@ import msgspec
 
 from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.diagnostics.entry import Finding, Line
-from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, stop_text
+from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, hold_text
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import NonDeterminism, PayloadError
 from fusee.base.logging import claiming, emit
@@ -162,7 +162,7 @@ class Replay:
         ).load
         # Only the default errors stop a replay. `_turns_of` judges the other findings at its end.
         actions = options.policy.actions.items()
-        policy = Policy(actions={code: one for code, one in actions if one != "error"})
+        policy = Policy(False, {code: one for code, one in actions if one != "error"})
         self._core = Core(
             memory_node(_NO_GROUP, environment.clock),
             table=table,
@@ -304,9 +304,10 @@ class Replay:
         finally:
             unload(core, run)
         inputs, others = self._inputs_and_others()
+        policy = self._policy.of_run(run.facts().format_level, run.accepted_codes)
         for finding in (*inputs, *others):
-            if self._policy.stops(finding.code, is_strict=finding.is_strict):
-                return Hold(detailed("diagnostic", finding.code), stop_text(finding))
+            if policy.stops(finding.code, is_strict=finding.is_strict):
+                return Hold(detailed("diagnostic", finding.code), hold_text(finding))
         return None
 
     def _take_turn(self, run: RunState) -> bool:

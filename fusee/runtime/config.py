@@ -314,7 +314,8 @@ class EngineConfig(_Table):
     )
     on_stop: OnStop = _setting(
         types.choice("raise", "exit"),
-        "What happens when the engine stops: calls raise, or the process exits with code 70.",
+        "What happens when the engine stops: calls and the `async with` block raise, or the process"
+        " exits with code 70.",
         "raise",
     )
     systemd_notify: bool = _setting(
@@ -402,14 +403,20 @@ class EngineConfig(_Table):
     accept_inputs_for: Sequence[str] = _setting(
         types.TEXTS, "The builds that may move or change the inputs that earlier ones recorded.", ()
     )
-    strict: bool = _setting(
-        types.BOOLEAN, "Make an error of every diagnostic that can mean a wrong result.", False
+    strict: bool | None = _setting(
+        types.or_none(types.BOOLEAN),
+        "Make an error of every diagnostic that can mean a wrong result. If it is not set, it is"
+        " true, except for the replays of runs that began below format level 9.",
+        None,
     )
     diagnostics: Mapping[str, Action] | None = _setting(
         types.ACTIONS, "The action for each code of a diagnostic: ignore, warn or error.", None
     )
-    deploy_check: bool = _setting(
-        types.BOOLEAN, "Replay the open runs at each start, before this build gets any work.", False
+    deploy_check: bool | None = _setting(
+        types.or_none(types.BOOLEAN),
+        "Replay the open runs at each start, before this build gets any work. If it is not set, it"
+        " is true for a replica or a worker.",
+        None,
     )
     deploy_check_timeout: Duration = _setting(
         types.duration(0.1), "How long that check may take. It covers a sample by then.", "20s"
@@ -456,12 +463,20 @@ class EngineConfig(_Table):
 _INPUT_CHECKS = "moved-input", "reordered-calls", "renamed-parameter"
 
 
+def checks_deploys(config: EngineConfig) -> bool:
+    """Return whether an engine makes the deploy check. Alone, it opens and holds the runs."""
+    if config.deploy_check is None:
+        return config.cluster is not None or parse_server_url(os.fspath(config.dir)) is not None
+    return config.deploy_check
+
+
 def policy_of(config: EngineConfig) -> Policy:
     """Return what the settings make of each diagnostic."""
     # Without `check_inputs`, the user has asked for warnings about these instead of holds.
     unchecked = () if config.check_inputs else _INPUT_CHECKS
     actions: dict[str, Action] = dict.fromkeys(unchecked, "warn")
-    return Policy(config.strict, {**actions, **(config.diagnostics or {})})
+    actions |= config.diagnostics or {}
+    return Policy(config.strict is not False, actions, spares_older_runs=config.strict is None)
 
 
 TABLES: dict[str, type[Any]] = {

@@ -50,7 +50,7 @@ LATE_MODULES = _modules("""
     record.codec.changed_types record.codec.json_schema record.codec.model_schemas
     record.codec.model_snapshots record.codec.schema_definitions record.failure.report record.items
     replay.deploy_files runtime.admin_target runtime.served_pools runtime.store_sync.compactor
-    runtime.store_sync.upkeep sdk.interceptors sdk.ops.moved_classes sdk.queues
+    runtime.store_sync.upkeep sdk.discarded_steps sdk.interceptors sdk.ops.moved_classes sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
     sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times

@@ -12,6 +12,7 @@ import msgspec
 
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.diagnostics.entry import Action
+from fusee.base.diagnostics.policy import check_code
 from fusee.base.durations import seconds
 from fusee.base.limits import BUILD_BYTES_MAX
 from fusee.base.patterns import lazy_pattern
@@ -128,21 +129,8 @@ def _check_actions(value: object) -> None:
     expected = 'a table such as { large-payload = "ignore" }, or "large-payload=ignore,..."'
     _require(isinstance(value, Mapping), f"{expected}, with each code once")
     for code, action in cast("Mapping[object, object]", value).items():
-        _check_code(code)
+        check_code(code)
         _require(action in _ACTIONS, f'{code} must be "ignore", "warn" or "error"')
-
-
-def _check_code(code: object) -> None:
-    from fusee.base.diagnostics.catalogue import CATALOGUE  # A late import (LI-1).
-
-    if code not in CATALOGUE:
-        from difflib import get_close_matches  # Only a mistake needs it.
-
-        nearest = get_close_matches(str(code).lower(), CATALOGUE, n=1)
-        advice = (
-            f"did you mean {nearest[0]!r}?" if nearest else "docs/fix/diagnostics.md lists them"
-        )
-        raise ValueError(f"{code!r} is no code of a diagnostic; {advice}")
 
 
 def _check_networks(value: Any) -> None:

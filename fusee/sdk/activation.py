@@ -12,7 +12,7 @@ from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[repo
 from contextvars import Context as VarContext
 from functools import cached_property, partial
 from itertools import chain, filterfalse
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -211,6 +211,9 @@ class Activation:
     """What the run waits for, once its main task has ended after a cancellation or an error."""
     leaves_tasks = False
     """Whether other tasks were unfinished when `ending` was set."""
+    is_cancelling_tasks = False
+    """Whether the code has returned, and the cleanup of the tasks that it has left goes on."""
+    _leftovers: Cleanup | None = None
     cancelled_children = 0
     """How many children the code has cancelled that have not ended yet."""
     context: Context | None = None
@@ -302,8 +305,10 @@ class Activation:
     def handlers_of_signals(self) -> SignalHandlers:
         """Return `signal_handlers`, and create it if the code registers its first handler."""
         if self.signal_handlers is None:
-            module = self._workflow.__module__
-            self.signal_handlers = self._keep(SignalHandlers(self, self._variables, module))
+            module, hold_reason = self._workflow.__module__, self._workflow.hold_reason
+            self.signal_handlers = self._keep(
+                SignalHandlers(self, self._variables, module, hold_reason)
+            )
         return self.signal_handlers
 
     def unseen_signals(self) -> Collection[int]:
@@ -442,16 +447,40 @@ class Activation:
         if self.continued_at is not None and self.ending is None:
             pending = self.pending.values()
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
+        if self.leaves_tasks and self.format_level >= FormatLevel.LEFTOVER_TASKS:
+            self._cancel_leftovers()
         if self._failures is not None:
             self._review_failures(self._failures)
         if self.loop.errors:
             hides_data = self.run_state.codec.cipher is not None
             errors = hold_for_refusals(self.loop.take_errors(), self.machine)
-            self.run_log.log_unawaited(errors, hides_data=hides_data)
+            has_failed = self.cleanup is not None  # The end hides no error then.
+            self.run_log.log_unawaited(errors, hides_data=hides_data, has_failed=has_failed)
+
+    def _cancel_leftovers(self) -> None:
+        """Cancel the tasks that a return has left, once they only wait (CT-17)."""
+        ending = self.ending
+        if ending is None or ending.hold or ending.status not in (_COMPLETED, Status.CONTINUED):
+            return
+        if self._leftovers is None:
+            if self.has_work_in_progress():
+                return
+            self._watch_shields()
+            warn = partial(self.run_log.diagnose, "cancelled-tasks")
+            self._leftovers = self._keep(Cleanup(self.loop, self.format_level, warn))
+        self.is_cancelling_tasks = not self._leftovers.advance(has_returned=True)
+
+    def has_work_in_progress(self) -> bool:
+        """See `Program.has_work_in_progress`."""
+        return any(
+            isinstance(op, Op) and cast("Any", op)._callbacks and not op.read_only
+            for op in self.pending.values()
+            if OP_TRAITS[op.kind].has_effects and op.kind is not OpKind.COMPLETION
+        )
 
     def op_failed(self, op: Op[Any], *, is_awaited: bool) -> None:
         """See `OpOwner.op_failed`."""
-        self._failures = self._failures or self._keep(UnawaitedFailures())
+        self._failures = self._failures or self._keep(UnawaitedFailures(self._workflow.__module__))
         self._failures.note(op, self.machine.position, is_awaited=is_awaited)
 
     def _review_failures(self, failures: UnawaitedFailures) -> None:

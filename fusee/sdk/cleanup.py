@@ -6,6 +6,7 @@ task or step that a shield has kept a cancellation away from. The run stays open
 
 The other tasks are *background tasks*. The cleanup may depend on them, so they keep running until
 it has ended. A cancelled run then cancels them, and waits for their cleanup too (CT-12).
+So does a run that has returned, once those tasks only wait (CT-17).
 
 Nothing is recorded: all of this follows from the state of the tasks, which a replay restores.
 """
@@ -55,7 +56,7 @@ class Cleanup:
         tasks = (each for each in self._awaited if isinstance(each, WorkflowTask))
         return next((task for task in tasks if not task.done()), None)
 
-    def advance(self) -> bool:
+    def advance(self, *, has_returned: bool = False) -> bool:
         """Take the cleanup as far as it can go in this turn. Return whether it has ended."""
         loop = self._loop
         if self._is_legacy:
@@ -67,8 +68,8 @@ class Cleanup:
             return not self._is_running()
         if self._is_running():
             return False
-        if loop.is_run_cancelled:
-            self._cancel_background()
+        if loop.is_run_cancelled or has_returned:
+            self._cancel_background(has_returned=has_returned)
         return not (self._is_running() or self._closes_generators())
 
     def _closes_generators(self) -> bool:
@@ -89,7 +90,7 @@ class Cleanup:
             return not work.done() and (is_shielded or work.cancelling() > 0 or loop.closes(work))
         return is_shielded and isinstance(work, StepOp) and not (work.read_only or work.done())
 
-    def _cancel_background(self) -> None:
+    def _cancel_background(self, *, has_returned: bool) -> None:
         """Cancel the background tasks, oldest first, until one of them has shielded some work.
 
         Each reacts before the next is cancelled. A task is older than those that it has started, so
@@ -99,13 +100,15 @@ class Cleanup:
         loop = self._loop
         if self._background is None:
             tasks = [task for task in loop.tasks if not task.done()]
-            if tasks:
-                self._warn(f"cancels the tasks that its code has left running: {describe(tasks)}")
+            if named := [task for task in tasks if not (has_returned and is_bare_timer(task))]:
+                self._warn(f"cancels the tasks that its code has left running: {describe(named)}")
             self._background = tasks[::-1]
         while self._background and not any(map(self._is_cleanup, loop.shielded or ())):
             task = self._background.pop()
             if not (task.done() or self._is_cleanup(task)):
-                task.cancel("the run was cancelled")
+                task.cancel(
+                    "the workflow has returned" if has_returned else "the run was cancelled"
+                )
                 loop.turn()
 
 

@@ -13,7 +13,6 @@ from uuid import UUID
 
 from fusee.base.durations import to_us
 from fusee.base.limits import LIMIT_SIZE_MAX
-from fusee.base.logging import logger
 from fusee.base.names import check_name
 from fusee.engine.steps.permits import LimitUse
 from fusee.record.kinds import LimitRule
@@ -105,27 +104,10 @@ LimitOption = Limit | RateLimit | Iterable[Limit | RateLimit]
 
 
 def key_text(key: object, owner: str) -> str:
-    """Return the text by which a key of a limit or a queue is compared. Raises `TypeError`.
-
-    The text of an enum member may differ from that of its value. Open runs have stored the hash of
-    that text, so it must stay, and such a key gets a warning.
-    """
+    """Return the text by which a key of a limit or a queue is compared. Raises `TypeError`."""
     if not isinstance(key, str | int | UUID):
         raise TypeError(f"the key of a {owner} is a str, int or UUID, not {type(key).__name__}")
-    if isinstance(key, Enum) and str(key) != str(key.value):
-        _warn_of_enum(type(key).__qualname__, owner)
-    return str(key)
-
-
-def _warn_of_enum(name: str, owner: str) -> None:
-    logger("fusee").diagnose(
-        "enum-key",
-        "a member of %s is the key of a %s. Its value is equal to it but counts as another key, so"
-        " work under the two may overlap; pass the member's value everywhere",
-        name,
-        owner,
-        subject=(name, owner),
-    )
+    return str(key.value if isinstance(key, Enum) else key)
 
 
 def check_limit_name(name: str) -> str:

@@ -118,7 +118,7 @@ class Loader:
         if version is not None:
             return self._registry.find(name, version)
         try:
-            return self._registry.newest(name, passed)
+            return self._registry.choose(name, passed)
         except UnknownWorkflow:
             return None
 

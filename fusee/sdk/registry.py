@@ -41,7 +41,7 @@ class Registry:
         self.mistakes: dict[Workflow[Any, Any], Finding] = {}
         """What the opening has found in the source of workflows."""
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
-        self._chosen: dict[tuple[str, str | None], str] = {}
+        self._chosen: dict[tuple[str, str | None], list[str]] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(f"workflows={workflows!r}: pass a list of workflows")
         for workflow in workflows:
@@ -106,12 +106,26 @@ class Registry:
         `passed` is the version of the function that the caller has given. If it is registered, only
         a version that is known to follow it takes its place.
         """
+        return self._newest(name, passed)[0]
+
+    def choose(
+        self, name: str, passed: str | None = None, *, error: type[Exception] | None = None
+    ) -> Workflow[Any, Any]:
+        """Like `newest`, for a start. A tie holds the calling run, or else raises `error`."""
+        workflow, tied = self._newest(name, passed)
+        if len(tied) > 1:
+            text = unordered_text(name, tied, workflow.version)
+            LOGGER.diagnose("unordered-versions", "%s", text, subject=(name, *tied), error=error)
+        return workflow
+
+    def _newest(self, name: str, passed: str | None) -> tuple[Workflow[Any, Any], list[str]]:
+        """Also return all the versions that no other one is known to follow."""
         versions = self._by_name.get(name) or self._built_in(name)
         key = name, passed if passed in versions else None
         if key not in self._chosen:
             self.check_known(name)
-            self._chosen[key] = _choose(name, list(versions), key[1])
-        return versions[self._chosen[key]]
+            self._chosen[key] = _newest_from(list(versions), key[1])
+        return versions[self._chosen[key][-1]], self._chosen[key]
 
     @property
     def is_empty(self) -> bool:
@@ -142,16 +156,8 @@ def chain_of(interceptors: Iterable[Interceptor]) -> InterceptorChain | None:
     return InterceptorChain(interceptors)
 
 
-def _choose(name: str, versions: list[str], passed: str | None) -> str:
-    """Return the newest version, or the newest from `passed` on. Warn if there are several."""
+def _newest_from(versions: list[str], passed: str | None) -> list[str]:
+    """Return the newest versions, or the newest from `passed` on."""
     if passed is not None:
         versions = [one for one in versions if one == passed or follows(one, passed)]
-    newest = in_order(newest_versions(versions))
-    if len(newest) > 1:
-        LOGGER.diagnose(
-            "unordered-versions",
-            "%s",
-            unordered_text(name, newest, newest[-1]),
-            subject=(name, *newest),
-        )
-    return newest[-1]
+    return in_order(newest_versions(versions))

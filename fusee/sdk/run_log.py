@@ -50,12 +50,17 @@ class RunLog:
         self._mute, self._say, self._take_finding = _always, _discard, _discard
 
     def log_unawaited(
-        self, contexts: Iterable[dict[str, Any]], *, hides_data: bool = False
+        self,
+        contexts: Iterable[dict[str, Any]],
+        *,
+        hides_data: bool = False,
+        has_failed: bool = False,
     ) -> None:
         """Log the errors that no code awaited, given as contexts of a loop's exception handler.
 
         This also warns about sleeps and waits that no code awaits; see `fusee.sdk.unawaited`.
-        With `hides_data`, the errors' messages are left out, because payloads are encrypted.
+        With `hides_data`, the errors' messages are left out, because payloads are encrypted. With
+        `has_failed`, the run ends with an error or a cancellation anyway, and is not held for them.
         """
         for context in contexts:
             begun: list[TrackedOp] | None = context.get("begun")
@@ -68,15 +73,30 @@ class RunLog:
             trace = "" if error is None else describe(error) or repr_of(error)
             text = f"{_formatted(context.get('message'), ())}\n{trace}".rstrip()
             text = text.replace("\n", "\n  ")  # The log escapes unindented lines.
-            self.diagnose(context.get("code", "unawaited-failure"), text, level=logging.ERROR)
+            if has_failed or context.get("is_expected"):
+                self.error(text)
+                continue
+            code, is_strict = (
+                context.get("code", "unawaited-failure"),
+                context.get("is_strict", False),
+            )
+            self.diagnose(code, text, level=logging.ERROR, is_strict=is_strict)
 
     def diagnose(
-        self, code: str, message: str, *args: Any, subject: object = None, level: int = WARNING
+        self,
+        code: str,
+        message: str,
+        *args: Any,
+        subject: object = None,
+        level: int = WARNING,
+        is_strict: bool = False,
     ) -> None:
         """For Fusee itself: report a diagnostic. Its subject is its text, unless one is given."""
         text = _formatted(message, args)
         subject = text if subject is None else subject
-        self._take_finding(Finding(code, f"{self._run_key} {text}", subject, level=level))
+        self._take_finding(
+            Finding(code, f"{self._run_key} {text}", subject, level=level, is_strict=is_strict)
+        )
 
     def log(self, level: int, message: str, *args: Any) -> None:
         """Log `message % args` at a level of the `logging` module."""

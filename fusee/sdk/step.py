@@ -11,6 +11,7 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from traceback import walk_stack
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Generic, TypeGuard, TypeVar, cast, get_args, overload
 
@@ -18,7 +19,7 @@ import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.errors import NonRetryable
-from fusee.base.logging import logger
+from fusee.base.logging import diagnose_definition, logger
 from fusee.base.names import check_name
 from fusee.engine.steps.permits import LimitUse
 from fusee.engine.steps.step_task import OnCancel
@@ -320,6 +321,13 @@ class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step
         return StepSpec(self)
 
 
+def _is_called_by_module() -> bool:
+    """Return whether the nearest caller outside this file is the top level of a module."""
+    frames = (frame for frame, _ in walk_stack(inspect.currentframe()))
+    caller = next(frame for frame in frames if frame.f_code.co_filename != __file__)
+    return caller.f_code.co_name == "<module>"
+
+
 def _warn_if_declared(function: Callable[..., Any], declaration: _Declaration) -> None:
     """Warn if a declaration replaces a different one, which other code may still rely on."""
     earlier = _own_attributes(function).get(_DECLARATION)
@@ -329,14 +337,16 @@ def _warn_if_declared(function: Callable[..., Any], declaration: _Declaration) -
         return
     # `functools.wraps` copies a declaration to the wrapper. The original stays as it is.
     if not any(_declaration_of(inner) is earlier for inner in layers_of(function)[1:]):
-        LOGGER.diagnose(
-            "step-declared-twice",
-            "fusee.step has declared %s before, with other options. The new options replace those"
-            " for every call of that function. To use both, declare it once, and call it as in"
-            " ctx.options(pool=..., retry=...).step(...)",
-            name_of(function),
-            subject=(getattr(function, "__module__", ""), name_of(function)),
+        text = (
+            f"fusee.step has declared {name_of(function)} before, with other options. The new"
+            " options replace those for every call of that function. To use both, declare it once,"
+            " and call it as in ctx.options(pool=..., retry=...).step(...)"
         )
+        if _is_called_by_module():  # A test may declare a function again for each of its engines.
+            diagnose_definition("step-declared-twice", text, is_strict=True)
+        else:
+            subject = getattr(function, "__module__", ""), name_of(function)
+            LOGGER.diagnose("step-declared-twice", "%s", text, subject=subject)
 
 
 def _holds_object(fn: Callable[..., Any]) -> bool:

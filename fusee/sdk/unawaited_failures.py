@@ -10,20 +10,32 @@ from __future__ import annotations
 from typing import Any
 from weakref import ref
 
+from fusee.base.errors import (
+    WorkflowCancelled,
+    WorkflowFailed,
+    WorkflowTerminated,
+    WorkflowTimedOut,
+)
 from fusee.journal.texts import operation_text
 from fusee.record.kinds import OpKind
-from fusee.sdk.op import Op
+from fusee.sdk.op import Op, StepOp
+from fusee.sdk.ops.children import Child
+
+_CHILD_ENDS = WorkflowFailed, WorkflowCancelled, WorkflowTerminated, WorkflowTimedOut
 
 
 class UnawaitedFailures:
     """The failed operations of one run."""
 
-    __slots__ = ("_dropped", "_excused", "_unread")
+    __slots__ = ("_dropped", "_excused", "_module", "_spared", "_unread")
 
-    def __init__(self) -> None:
+    def __init__(self, module: str) -> None:
+        self._module = module
         self._unread: dict[int, tuple[ref[Any], int]] = {}
         """By position: each handle that had no waiter, and the run's position at its failure."""
         self._dropped: list[Any] = []
+        self._spared: set[int] = set()
+        """The failures that an older run has recorded already. They hold no run (DG-6)."""
         self._excused = 0
         """The code has got an error, which may keep it from awaiting the calls up to here."""
 
@@ -37,6 +49,8 @@ class UnawaitedFailures:
             self._excused = run_position
         else:
             self._unread[op.position] = ref(op), run_position
+            if op.owner.machine.replaying and op.owner.machine.policy.spares_replays:
+                self._spared.add(op.position)
 
     def without_dropped(self, errors: list[dict[str, Any]]) -> list[dict[str, Any]]:
         """Return a loop's errors without asyncio's reports of operations, which `take` judges."""
@@ -67,8 +81,20 @@ class UnawaitedFailures:
             {
                 "message": f"the error of {operation_text(op.kind, op.name)} was never retrieved",
                 "exception": op.exception(),
+                "is_expected": op.position in self._spared or _is_released(op, self._module),
             }
             for op in lost
             # `Child.started` is a message, and itself reads the child's refusal.
             if not op._had_waiter and (op.position > self._excused or op.kind is OpKind.SEND)
         ]
+
+
+def _is_released(op: Op[Any], module: str) -> bool:
+    """Return whether the code has said that it does not need an operation's outcome."""
+    from fusee.sdk.discarded_steps import is_discarded  # A late import (LI-1).
+
+    if isinstance(op, Child):  # A refused start is another matter: its work is not done.
+        return op._names_policy and isinstance(op.exception(), _CHILD_ENDS)  # pyright: ignore[reportPrivateUsage]
+    return isinstance(op, StepOp) and is_discarded(
+        {op.name, op.spec.name}, (module, op.spec.fn.__module__)
+    )

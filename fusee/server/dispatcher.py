@@ -179,7 +179,10 @@ class ServerHandlers:
     async def _check_start(self, request: requests.CheckStartRequest) -> requests.CheckedStart:
         """Say whether a worker has a workflow, or have that worker check a start (SV-18)."""
         reign = self._reign()
-        code = request.workflow, request.version or reign.preferred_version(request.workflow)
+        code = (
+            request.workflow,
+            request.version or reign.preferred_version(request.workflow, may_refuse=True),
+        )
         if not reign.has_code(code):
             raise no_worker_has(code)
         if request.input is None:
@@ -341,4 +344,4 @@ def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Requ
     """Give a start without a version the one that the newest worker with its workflow prefers."""
     if not isinstance(request, requests.StartRequest) or request.version:
         return request
-    return replace(request, version=reign.preferred_version(request.workflow))
+    return replace(request, version=reign.preferred_version(request.workflow, may_refuse=True))

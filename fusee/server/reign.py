@@ -328,8 +328,11 @@ class Reign:
         assert self._local.search is not None, "a server has a run store"
         return self._local.search.open_code()
 
-    def preferred_version(self, workflow: str) -> str:
-        """Return the version that the newest worker with a workflow prefers; empty without one."""
+    def preferred_version(self, workflow: str, *, may_refuse: bool = False) -> str:
+        """Return the version that the newest worker with a workflow prefers; empty without one.
+
+        With `may_refuse`, this raises `ValueError` if the worker's versions have no order.
+        """
         for worker in reversed(self.fleets.home_of(workflow).eligible()):
             versions = [version for name, version in worker.workflows if name == workflow]
             if versions:
@@ -339,6 +342,7 @@ class Reign:
                         "%s",
                         unordered_text(workflow, newest, versions[-1]),
                         subject=workflow,
+                        error=ValueError if may_refuse else None,
                     )
                 return versions[-1]
         return self._versions.get(workflow, [""])[-1]  # Its fleet has no workers, or it moves.

@@ -485,7 +485,7 @@ class BatchApplier:
 
     def _applied(self, done: _TransactionResult) -> None:
         if self.failure is not None:
-            LOGGER.diagnose("store-writable-again", "the run store is writable again")
+            LOGGER.info("the run store is writable again")
             self.failure = None
         state = self.index.state = self._database.state
         self._applied_bytes += _size_bytes(done.batches)

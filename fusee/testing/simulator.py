@@ -98,7 +98,7 @@ class Simulator:
         events_max: int = 200_000,
         key: KeySource | None = None,
         interceptors: Iterable[Interceptor] = (),
-        strict: bool = False,
+        strict: bool = True,
         diagnostics: Mapping[str, Action] | None = None,
     ) -> None:
         check_config(EngineConfig(strict=strict, diagnostics=diagnostics))

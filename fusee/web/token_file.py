@@ -196,13 +196,15 @@ def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
     if len(token) < TOKEN_LENGTH_MIN:
         token = line
     _check_length(token, origin)
-    if warns and _HAS_FIELDS.search(token):
-        LOGGER.diagnose(
+    if _HAS_FIELDS.search(token):
+        LOGGER.diagnose_or_refuse(
             "doubtful-token",
             "%s: this whole line is a token with every role; if it is meant to give a name or"
             " roles, move it below a line %s",
             origin,
             _NAMED,
+            subject=(origin, token),
+            is_strict=True,
         )
     elif warns and (len(token.split()) > 1 or token[0] in "\"'"):
         LOGGER.diagnose(
@@ -211,6 +213,7 @@ def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
             " with #, on its own line or after a token of at least %d characters",
             origin,
             TOKEN_LENGTH_MIN,
+            subject=(origin, token),
         )
     return {token, line}
 

@@ -389,7 +389,7 @@ class ServerLink:
     def _begin(self, stream: _Stream) -> None:
         welcome = stream.welcome
         if self._is_in_outage:
-            LOGGER.diagnose("server-reached-again", "connected to the server at %s", stream.address)
+            LOGGER.info("connected to the server at %s", stream.address)
         self.trouble, self._is_in_outage = "", False
         self._ended.clear()
         self.heartbeats = Heartbeats(self.clock, welcome.lease_ms * 1_000_000, welcome.stamp)

@@ -424,7 +424,8 @@ type ControlEvent struct {
 	Name string `json:"name"`
 
 	// The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
-	// with AcceptInputs; "start=new" or "start=repeat" for one with Start; or "".
+	// with AcceptInputs; "start=new" or "start=repeat" for one with Start; "CODE accepted" for one
+	// that lets the run go on past a diagnostic; or "".
 	Detail string `json:"detail"`
 }
 

@@ -13,8 +13,8 @@ _OPENING = """\
 <!-- `python -m protocol` generates this page from fusee/base/diagnostics/. -->
 # Codes of diagnostics
 
-Each warning of Fusee ends with its code, such as `[large-payload]`.
-[Diagnostics](diagnostics.md) shows how to ignore a code, or to make it an error.
+Each diagnostic of Fusee ends with its code, such as `[large-payload]`.
+[Diagnostics](diagnostics.md) shows how to change the action of a code.
 
 An entry about your code lists the languages in which Fusee finds it.
 The other entries concern the engine, and apply to every language.
@@ -39,9 +39,9 @@ def diagnostics_page() -> str:
 
 def _entry_text(entry: Diagnostic) -> str:
     is_raised = entry.is_strict and entry.default != "error"
-    action = f"`{entry.default}`, and `error` under `strict`" if is_raised else f"`{entry.default}`"
+    action = "`error`, or `warn` with `strict = false`" if is_raised else f"`{entry.default}`"
     if entry.strict_if:
-        action += f", and `error` under `strict` if {entry.strict_if}"
+        action = f"`error` if {entry.strict_if}. Otherwise, and with `strict = false`, {action}"
     languages = f"- **Languages:** {', '.join(entry.languages)}.\n" if entry.languages else ""
     return (
         f"### {entry.code}\n\n{entry.cause}\n\n- **Remedy:** {entry.remedy}\n{languages}"

@@ -144,7 +144,9 @@ def test_the_definition_of_the_newest_worker_applies(tmp_path: Path) -> None:
             for size in (1, 4):
                 limit = fusee.Limit("db", size)
                 flows = [Work(limit).job]
-                async with Engine.open(server.url, workflows=flows, limits=[limit]) as engine:
+                async with Engine.open(
+                    server.url, workflows=flows, limits=[limit], deploy_check=False
+                ) as engine:
                     assert [one.size for one in await engine.limits.list()] == [size]
 
     asyncio.run(main())

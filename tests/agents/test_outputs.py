@@ -120,4 +120,4 @@ async def test_the_log_says_once_that_an_output_cannot_be_recorded(output_type, 
 
     await outputs_of(with_pydantic_ai(output_type, custom_output_args=ANSWER))
 
-    assert caplog.text.count("[agent-output-unrecorded]") == lines
+    assert caplog.text.count("cannot record an agent's output") == lines

@@ -90,16 +90,16 @@ def test_each_entry_has_a_code_of_its_own_and_whole_sentences():
 @pytest.mark.parametrize(
     ("policy", "actions"),
     [
-        (Policy(), ("warn", "warn")),
-        (Policy(is_strict=True), ("error", "warn")),
+        (Policy(is_strict=False), ("warn", "warn")),
+        (Policy(), ("error", "warn")),
         (
-            Policy(True, {"unreadable-signal": "ignore", "large-result": "error"}),
+            Policy(True, {"lossy-value": "ignore", "large-result": "error"}),
             ("ignore", "error"),
         ),
     ],
 )
 def test_strict_makes_errors_of_wrong_results_and_a_choice_outranks_it(policy, actions):
-    assert (policy.action("unreadable-signal"), policy.action("large-result")) == actions
+    assert (policy.action("lossy-value"), policy.action("large-result")) == actions
 
 
 class Clock:

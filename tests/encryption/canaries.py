@@ -138,8 +138,8 @@ async def failing(ctx: Context) -> None:
     async def forgotten() -> None:
         raise ValueError(canary("task-error"))
 
-    asyncio.create_task(forgotten())  # noqa: RUF006
     await ctx.sleep(0.001)
+    asyncio.create_task(forgotten())  # noqa: RUF006
     raise ValueError(canary("run-error"))
 
 

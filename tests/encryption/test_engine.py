@@ -235,17 +235,17 @@ async def test_repeated_requests_are_recognised_across_a_rotation(tmp_path):
         )
         return run.input_differs, answer
 
-    async with opened(tmp_path, KEY) as engine:
+    async with opened(tmp_path, KEY, strict=False) as engine:
         first = await send(engine, "a")
 
-    async with opened(tmp_path, [OTHER_KEY, KEY]) as engine:
+    async with opened(tmp_path, [OTHER_KEY, KEY], strict=False) as engine:
         assert await send(engine, "a") == first == (False, canary("update-result"))
         assert await send(engine, "b") == (True, canary("update-result"))
         info = await engine.get(echo, "chain").describe()
         assert (info.ordinal, info.unread_signals) == (2, {})
         assert len(await engine.get(waiter, "waiter").journal()) == 2
 
-    async with opened(tmp_path, OTHER_KEY) as engine:
+    async with opened(tmp_path, OTHER_KEY, strict=False) as engine:
         with pytest.raises(KeyMissing):  # It cannot tell that the chain has read this signal.
             await engine.get(echo, "chain").signal(go, "a", signal_id="s-1")
 

@@ -155,16 +155,13 @@ def test_a_build_without_the_setting_ends_the_exemption_of_the_one_before(tmp_pa
     asyncio.run(main())
 
 
-def test_an_active_schedule_needs_its_workflow(tmp_path):
+def test_a_schedule_without_its_workflow_only_warns(tmp_path, caplog):
     async def main():
         async with opened(tmp_path, "one", first, report) as engine:
             await engine.schedules.put("nightly", fusee.Cron("30 2 * * *"), report)
-        assert "schedule nightly (no-code): it starts report" in await refusal(
-            tmp_path, "two", first
-        )
-        async with opened(tmp_path, "one", first, report) as engine:
-            await engine.schedules.pause("nightly")
+
         assert (await verdict(tmp_path, "two", first)).state is DeployState.PASSED
+        assert "schedule nightly starts report, which this build does not register" in caplog.text
 
     asyncio.run(main())
 

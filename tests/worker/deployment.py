@@ -91,7 +91,9 @@ class Deployment:
     async def join(self, *workflows, keys=(), interceptors=(), **settings):
         """Open a worker, or without workflows a client."""
         pipes, registry = Pipes(lambda: self.server), Registry(workflows, interceptors=interceptors)
-        config = EngineConfig(dir="fusee://pipe", **{"drain": 0.0, **settings})
+        config = EngineConfig(
+            dir="fusee://pipe", **{"drain": 0.0, "deploy_check": False, **settings}
+        )
         opening = OpenProgress()
         cipher = cipher_of(keys) if keys else None
         opener = partial(

@@ -18,7 +18,7 @@ ENTRIES = (
         "Give different work different workflow IDs, or send the new data as a signal. If your code"
         " reads `input_differs` of the start's answer, ignore this code.",
         stops="call",
-        is_strict=True,
+        strict_if="the start repeats the request ID of that run",
     ),
     Diagnostic(
         "nan-text",
@@ -70,6 +70,8 @@ ENTRIES = (
         "unordered-versions",
         "Fusee cannot tell from their names which version of a workflow is the newest.",
         "Name the version in each start, or give the versions names that have an order.",
+        stops="call",
+        is_strict=True,
         per="versions",
     ),
     Diagnostic(
@@ -77,6 +79,7 @@ ENTRIES = (
         "Runs start or continue as new faster than a bulk call can list them, so the call may"
         " miss some.",
         "Repeat the call, with the same ID if it is a signal.",
+        stops="call",
         is_strict=True,
     ),
     Diagnostic(
@@ -139,6 +142,12 @@ ENTRIES = (
         "Look at the run with `fusee runs show`. If the schedule is paused, resume it afterwards.",
     ),
     Diagnostic(
+        "schedule-without-code",
+        "The deploy check has found a schedule whose workflow or version this build lacks.",
+        "Delete the schedule if the job is gone. Otherwise register the workflow.",
+        per="schedule",
+    ),
+    Diagnostic(
         "schedule-ignores-run",
         "A run of a schedule was retried or reset, but the schedule could not be told. Its"
         " overlap policy ignores the run.",
@@ -146,9 +155,10 @@ ENTRIES = (
     ),
     Diagnostic(
         "inexact-backfill",
-        "A backfill has skipped old times, because the schedule no longer knows whether they had"
-        " a run.",
+        "A backfill has old times for which the schedule no longer knows whether they had a run."
+        " Unless the schedule refuses the backfill, it skips them.",
         "Check those times, and backfill the missing ones with the option `repeat`.",
+        stops="call",
         is_strict=True,
     ),
     Diagnostic(

@@ -32,7 +32,7 @@ class Diagnostic(msgspec.Struct, frozen=True):
     stops: Stops = "nothing"
     """What an error holds or refuses. With nothing left to stop, it only raises the log level."""
     is_strict: bool = False
-    """Whether it can mean a wrong result. `strict` then makes it an error."""
+    """Whether it can mean a wrong result. It is then an error, unless `strict` is false."""
     default: Action = "warn"
     per: str = ""
     """The log has one line for each of these, such as "step"; without it, for each occurrence.

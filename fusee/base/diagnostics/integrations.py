@@ -20,6 +20,7 @@ ENTRIES = (
         "After a restore, a transactional step returns a stored result that may belong to another"
         " start or message. Its function was not called.",
         "Check whether its work is missing. Give each start a `request_id`.",
+        stops="run",
         is_strict=True,
         languages=PYTHON,
     ),
@@ -28,6 +29,7 @@ ENTRIES = (
         "After a restore, a transactional step is called although an equal call has committed"
         " before.",
         "Check whether its writes were applied twice. Give repeated starts one `request_id`.",
+        stops="run",
         is_strict=True,
         languages=PYTHON,
     ),
@@ -41,7 +43,6 @@ ENTRIES = (
         "outbox-row-late",
         "The relay has found a row of the outbox late, so later rows may have overtaken it.",
         "Check that row's run, if the order matters.",
-        is_strict=True,
         languages=PYTHON,
     ),
     Diagnostic(
@@ -123,16 +124,6 @@ ENTRIES = (
         stops="run",
         is_strict=True,
         per="difference",
-        languages=PYTHON,
-    ),
-    Diagnostic(
-        "agent-output-unrecorded",
-        "The journal cannot store an agent's output, so a replay validates the model's answer"
-        " again. The line is information, and not a warning.",
-        "Nothing, unless the validation generates values, such as IDs or times. Then give the"
-        " output a type that a step could return.",
-        stops="run",
-        per="type",
         languages=PYTHON,
     ),
     Diagnostic(

@@ -50,11 +50,6 @@ ENTRIES = (
         "Check its disk.",
     ),
     Diagnostic(
-        "store-writable-again",
-        "The run store can be written again after a failure.",
-        "Nothing.",
-    ),
-    Diagnostic(
         "checkpoint-failed",
         "A copy of the run store for another replica could not be made, used or removed.",
         "Free space, and check the disk if this repeats.",
@@ -105,11 +100,6 @@ ENTRIES = (
         "no-quorum",
         "This replica cannot reach a majority of its group, so runs and calls wait.",
         "Start the missing replicas, or repair the network.",
-    ),
-    Diagnostic(
-        "quorum-restored",
-        "The group has a majority again.",
-        "Nothing.",
     ),
     Diagnostic(
         "connection-refused",
@@ -176,11 +166,6 @@ ENTRIES = (
         "Check the server and the network.",
     ),
     Diagnostic(
-        "server-reached-again",
-        "A worker or client is connected again.",
-        "Nothing.",
-    ),
-    Diagnostic(
         "worker-lost",
         "A worker has lost its shards without releasing them. Other workers take its runs.",
         "Find out from its log why it ended or fell silent.",
@@ -215,10 +200,5 @@ ENTRIES = (
         "backup-not-pruned",
         "Expired backups could not be deleted.",
         "Allow the credentials to delete objects.",
-    ),
-    Diagnostic(
-        "backup-works-again",
-        "The backup works again after a failure.",
-        "Nothing.",
     ),
 )

@@ -11,6 +11,7 @@ ENTRIES: tuple[Diagnostic, ...] = (
         " at every start, and not only that run.",
         'Build it with `panic = "unwind"`, which is the default.',
         stops="opening",
+        is_strict=True,
         languages=("Rust",),
     ),
     Diagnostic(

@@ -16,6 +16,7 @@ ENTRIES = (
         "A setting that people give in days is a plain number, which means seconds.",
         'Add the unit, as in `"7d"`.',
         stops="opening",
+        is_strict=True,
     ),
     Diagnostic(
         "volatile-directory",
@@ -29,6 +30,7 @@ ENTRIES = (
         " refuse it.",
         "Use the certificate that was issued for this replica.",
         stops="opening",
+        is_strict=True,
     ),
     Diagnostic(
         "unauthenticated-web",
@@ -40,6 +42,9 @@ ENTRIES = (
         "doubtful-token",
         "A line of the token file is a valid token, but looks like a name, a role or a comment.",
         "Move named tokens below their heading, and begin comments with `#`.",
+        stops="opening",
+        strict_if="the line has a name or roles",
+        per="line",
     ),
     Diagnostic(
         "address-differs",

@@ -40,13 +40,6 @@ ENTRIES = (
         languages=ALL,
     ),
     Diagnostic(
-        "outcome-discarded",
-        "A step's function has ended while its engine closed, and its outcome does not count: it"
-        " has seen `closing`, or the close may have caused its error. The line has the level INFO.",
-        "None if the step has stopped early on purpose. If it has finished its work, let it read"
-        " `draining` instead of `closing`.",
-    ),
-    Diagnostic(
         "step-cut-off",
         "A step's function was still running when its engine closed, its run ended or its worker"
         " lost its server.",
@@ -78,7 +71,6 @@ ENTRIES = (
         "conflicting-limit",
         "Two definitions of one limit have different sizes, and the first applies.",
         "Define the limit once, at the top level of a module.",
-        is_strict=True,
         per="limit",
     ),
     Diagnostic(
@@ -124,6 +116,7 @@ ENTRIES = (
         "Two modules have a step of the same name in the same pool, and a step worker runs its"
         " one function for both.",
         "If they differ, give one of them another pool or name.",
+        stops="run",
         is_strict=True,
         per="step",
         languages=PYTHON,
@@ -149,6 +142,8 @@ ENTRIES = (
         "`fusee.step` was applied twice to one function, with different options. It returns the"
         " function itself, so the second options apply to every call.",
         "Declare the function once, and give the other options with `ctx.options`.",
+        stops="opening",
+        strict_if="the second declaration is at the top level of a module",
         per="function",
         languages=PYTHON,
     ),

@@ -21,6 +21,7 @@ ENTRIES = (
         " can wake it.",
         "Move a request into a step. Replace a shared limiter with `ctx.map` or a step's limits.",
         stops="run",
+        is_strict=True,
         per="workflow",
         languages=("TypeScript",),
     ),
@@ -59,14 +60,6 @@ ENTRIES = (
         languages=("TypeScript",),
     ),
     Diagnostic(
-        "ignored-validator-result",
-        "The TypeScript validator of an update has returned `false` or a string. That does not"
-        " reject the update.",
-        "Throw an error to reject it, and otherwise return nothing.",
-        per="update",
-        languages=("TypeScript",),
-    ),
-    Diagnostic(
         "varying-schema",
         "A schema of a TypeScript workflow gives two results for one value, so a replay gets"
         " another value.",
@@ -82,6 +75,7 @@ ENTRIES = (
         " to the input of `ctx.continueAsNew`.",
         "Pass the value as a caller would, or move the transform into the code.",
         stops="run",
+        is_strict=True,
         per="workflow",
         languages=("TypeScript",),
     ),
@@ -109,6 +103,7 @@ ENTRIES = (
         " error, it refuses the engines that the process opens afterwards.",
         "Correct the option's name, or leave it out.",
         stops="opening",
+        is_strict=True,
         per="call and option",
         languages=("TypeScript",),
     ),
@@ -118,6 +113,7 @@ ENTRIES = (
         " the workflow holds its run.",
         "Look for a circular import that leaves a class undefined.",
         stops="opening",
+        is_strict=True,
         per="definition",
         languages=("TypeScript",),
     ),

@@ -132,12 +132,12 @@ ENTRIES = (
     ),
     Diagnostic(
         "unreadable-signal",
-        "No wait or handler can decode a signal as its type. The signal stays unread, and the"
-        " wait goes on.",
+        "No wait or handler can decode a signal as its type. If the run has taken the signal, that"
+        " stays unread, and the wait goes on.",
         "Correct the type or the sender. `fusee runs show` prints the reason. If the sender was"
         " wrong, send the signal again.",
-        stops="run",
-        is_strict=True,
+        stops="call",
+        strict_if="the run is in memory, and waits for the signal when it arrives",
         per="run",
         languages=ALL,
     ),
@@ -155,7 +155,7 @@ ENTRIES = (
         " on without its effect.",
         "Correct the handler, or catch the error in it.",
         stops="run",
-        is_strict=True,
+        strict_if="the error is a mistake of the code, such as a `NameError`",
         languages=ALL,
     ),
     Diagnostic(
@@ -176,8 +176,8 @@ ENTRIES = (
         " not allow.",
         "Register it with a typed `fusee.Signal` or `fusee.Update`, so that Fusee checks and"
         " converts values.",
-        stops="run",
         is_strict=True,
+        stops="call",
         per="workflow",
         languages=PYTHON,
     ),
@@ -215,17 +215,9 @@ ENTRIES = (
         " to steps. In TypeScript, a step that is a closure has a pool.",
         "Remove the option, or move it to the call that the message names.",
         stops="run",
+        is_strict=True,
         per="workflow",
         languages=("Python", "TypeScript"),
-    ),
-    Diagnostic(
-        "enum-key",
-        "A member of an enum is the key of a limit or a queue. Its value is equal to it, but"
-        " counts as another key.",
-        "Pass the member's value everywhere.",
-        stops="run",
-        per="enum",
-        languages=PYTHON,
     ),
     Diagnostic(
         "large-arguments",
@@ -272,18 +264,28 @@ ENTRIES = (
         "child-not-started",
         "A run has ended, and a child that it had called could not be started.",
         "Await the start of the child before the workflow returns.",
+        stops="run",
         is_strict=True,
         languages=ALL,
     ),
     Diagnostic(
         "lossy-value",
         "The stored copy of a value differs from it: a field is gone, or the copy has another"
-        " variant or class. The code that receives the value always gets the copy.",
-        "Change the type as the message says, or exclude the field explicitly. Give this code the"
-        ' action "error", so that no run goes on with such a copy.',
+        " variant or behaviour. The code that receives the value would get the copy.",
+        "Change the type as the message says, or exclude the field explicitly.",
         stops="run",
+        is_strict=True,
         per="type and field",
         languages=ALL,
+    ),
+    Diagnostic(
+        "lost-class",
+        "No type is declared for a value, so its stored copy has all its data, but is a plain"
+        " tuple, list or map.",
+        "Nothing, if the receiver needs only the data. Otherwise declare the value's class.",
+        stops="run",
+        per="type",
+        languages=("Python", "TypeScript", "Go", "Java"),
     ),
     Diagnostic(
         "inexact-error-copy",
@@ -471,6 +473,7 @@ REPLAYS = (
         "Look for the same error in the earlier log. If there is none, correct the handler, and"
         " reset the run if it has gone on.",
         stops="run",
+        strict_if="the error is a mistake of the code, such as a `NameError`",
         is_of_replay=True,
         per="run",
         languages=ALL,
@@ -503,6 +506,7 @@ REPLAYS = (
         " them are new.",
         "Check the stream for repeated or missing items. To avoid this, give the changed workflow"
         " a new version.",
+        stops="run",
         is_strict=True,
         languages=ALL,
     ),

@@ -20,6 +20,7 @@ from fusee.api.requests import (
     RetryRequest,
 )
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.policy import check_code
 from fusee.cli.options import NAME, RUN_ID, SIGNAL_ID, output_option, reason_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkCommand, BulkOptions, Settle, bulk_options
@@ -137,6 +138,13 @@ def reset(
     help="Repeating the command with the same ID retries no run twice. [default: a new ID]",
 )
 @click.option(
+    "--accept",
+    "accepted_code",
+    type=check_code,
+    metavar="CODE",
+    help="Let a run that is held for this diagnostic go on. It then only warns of that code.",
+)
+@click.option(
     "--accept-inputs",
     is_flag=True,
     help="Let a run that is held as moved-input go on, although it may repeat an earlier call.",
@@ -158,6 +166,7 @@ def retry(
     pause_s: float,
     is_agreed: bool,
     request_id: str | None,
+    accepted_code: str | None,
     accept_inputs: bool,
     start: Literal["repeat", "new"] | None,
     ordinal: int | None,
@@ -168,14 +177,21 @@ def retry(
 
     Finished steps are not repeated. A step whose failure ended the run runs again, with the same
     idempotency key and the same input. A failed run continues as the next run of its ID.
-    --query selects timed-out runs only if it names the status 'timed_out'.
+    --query selects timed-out runs only if it names the status 'timed_out'. With --accept, it
+    selects only the runs that are held for that code.
     """
     _check_selection(ctx, name, query, ordinal)
     done: Done = []
 
     unique = request_id or os.urandom(16).hex()
     template = RetryRequest(
-        "", 1, hash128(unique.encode()), 1, accepts_inputs=accept_inputs, start=start or ""
+        "",
+        1,
+        hash128(unique.encode()),
+        1,
+        accepts_inputs=accept_inputs,
+        start=start or "",
+        accepted_code=accepted_code or "",
     )
 
     try:

@@ -208,6 +208,7 @@ async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> R
         actor,
         request.accepts_inputs,
         request.start,
+        request.accepted_code,
         prepared,
     )
     await local.committed(ticket)

@@ -47,8 +47,8 @@ _CLOCK_STEP_S = 0.01
 """A loop may fire a timer slightly before its time."""
 
 
-def _report(local: LocalDispatcher, code: str, text: str) -> None:
-    local.core.say([Finding(code, text, logger="fusee")])
+def _report(local: LocalDispatcher, code: str, text: str, *, is_strict: bool = False) -> None:
+    local.core.say([Finding(code, text, logger="fusee", is_strict=is_strict)])
 
 
 def _refusal(code: str, text: str) -> ValueError:
@@ -141,10 +141,11 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
             f"start of {workflow_id!r} returned an existing run, which has another input, or"
             " another workflow or signal under this request ID; the new one is ignored"
         )
-        _report(local, "start-input-differs", text)
         # A start with a message cannot be refused any more, because the run has that message.
         may_refuse = request.message is None and admitted.difference is Difference.OTHER
-        if may_refuse and local.core.policy.stops("start-input-differs"):
+        is_strict = may_refuse and admitted.started_by_me  # The request ID is a repeated one.
+        _report(local, "start-input-differs", text, is_strict=is_strict)
+        if may_refuse and local.core.policy.stops("start-input-differs", is_strict=is_strict):
             await local.committed(admitted.ticket)
             raise _refusal("start-input-differs", text)
     if request.is_acknowledged:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import astuple, replace
 
 from fusee.api import requests
-from fusee.base.errors import FuseeError, RunNotFound
+from fusee.base.errors import FuseeError, RunHeld, RunNotFound
 from fusee.base.ids import Ticket
 from fusee.client.results import within
 from fusee.engine.commands.query import view_of
@@ -239,10 +239,7 @@ async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tup
     """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
     local.check_usable()
     if request.is_next:
-        ending = _result_of_next(local, request.workflow_id, request.ordinal)
-        if request.timeout_s is None:
-            return await ending
-        return await within(ending, request.timeout_s, request.workflow_id)
+        return await _result_of_next_within(local, request)
     table, workflow_id, asked = local.core.table, request.workflow_id, request.ordinal
     found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
     if found and found.closed_status not in (None, _CONTINUED) and not request.is_exact:
@@ -257,6 +254,8 @@ async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tup
     while True:
         key = found.workflow_id, found.ordinal
         if found.closed_status is None:
+            if local.core.fails_held_waits:
+                await _raise_if_held(local, found)
             del found  # A waiter must not keep a run in memory (PK-5).
             future: asyncio.Future[RunState] = local.loop.create_future()
             take = MethodType(local.bound_answer, future)  # One object; `partial` makes four.
@@ -269,6 +268,8 @@ async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tup
                 raise
             finally:
                 local.waiters.discard(future)
+            if found.closed_status is None:
+                continue  # It is held.
         elif isinstance(found, RunState):
             await local.committed(found.last_ticket)
         may_be_reset = found.closed_status is _TERMINATED and not request.is_exact
@@ -287,6 +288,21 @@ async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tup
     if local.core.encryption.encrypts:
         check_readable(found, [closed])
     return ordinal, closed
+
+
+async def _raise_if_held(local: LocalDispatcher, run: RunState | FinishedRun) -> None:
+    if isinstance(run, RunState) and (held := run.held) is not None:
+        await local.committed(run.last_ticket)
+        raise RunHeld(held.text, held.reason)
+
+
+async def _result_of_next_within(
+    local: LocalDispatcher, request: requests.ResultRequest
+) -> tuple[int, Closed]:
+    ending = _result_of_next(local, request.workflow_id, request.ordinal)
+    if request.timeout_s is None:
+        return await ending
+    return await within(ending, request.timeout_s, request.workflow_id)
 
 
 async def _result_of_next(

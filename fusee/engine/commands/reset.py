@@ -114,6 +114,7 @@ def retry(
     actor: Actor = NO_ACTOR,
     accepts_inputs: bool = False,
     start: StartMeaning = "",
+    accepted_code: str = "",
     prepared: Source | None = None,
 ) -> tuple[ResetResult, Ticket]:
     """Retry a failed, timed-out or held run, which must be in the chain of run `member`.
@@ -125,6 +126,8 @@ def retry(
         check_level(core, "accepting a run's inputs", FormatLevel.MOVED_INPUTS)
     if start:
         check_level(core, "deciding about a start", FormatLevel.DECIDED_STARTS)
+    if accepted_code:
+        check_level(core, "accepting a diagnostic", FormatLevel.ACCEPTED_CODES)
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     earlier = core.table.find(workflow_id, ordinal)
@@ -139,7 +142,7 @@ def retry(
             return ResetResult(ordinal, has_changed=False), run.last_ticket
         source = read_source(core, run, prepared) if may_cut(run) else None
         if source is None or not _has_new_failure(source.history):
-            ticket = _release(core, run, request_id, actor, accepts_inputs, start)
+            ticket = _release(core, run, request_id, actor, accepts_inputs, start, accepted_code)
             return ResetResult(ordinal), ticket
     elif may_cut(run):
         source = read_source(core, run, prepared)
@@ -343,15 +346,17 @@ def _release(
     actor: Actor,
     accepts_inputs: bool,
     start: StartMeaning,
+    code: str,
 ) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
     assert run.held is not None
     accepts_inputs &= run.held.reason in _INPUT_HOLDS  # The operator must have seen the difference.
     start = start if run.held.reason == "diagnostic:start-taken-as-new" else ""
+    code = code if run.held.reason == f"diagnostic:{code}" else ""
     core.table.end_hold(run)
     run.blocked_turns = 0
     record = Resumed(
-        core.log.now_us(), 0, request_id, actor.by, actor.reason, accepts_inputs, start=start
+        core.log.now_us(), 0, request_id, actor.by, actor.reason, accepts_inputs, None, start, code
     )
     ticket = core.append(run, [record])
     core.wake()

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
-from fusee.engine.ops.wait import next_signal, offer, signals_of
+from fusee.engine.ops.wait import check_readable, next_signal, offer, signals_of
 from fusee.engine.runs.lookup import CommandRefusal, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.runs.run_state import FinishedRun, RunState
@@ -99,7 +99,8 @@ def signal(
         record = replace(record, by=actor.by, reason=actor.reason)
     if call_id:
         record = replace(record, call_id=call_id)
-    signals.add(record)
+    check_readable(core, run, signals, record)
+    signals_of(core, run).add(record)  # The check may have unloaded the run.
     ticket = core.append(run, [record])
     core.wake()
     offer(core, run, name)

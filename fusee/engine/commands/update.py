@@ -14,6 +14,7 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, UPDATES_IN_FLIGHT_MAX
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.wait import signals_of
+from fusee.engine.runs.lifecycle import refuses_held_updates
 from fusee.engine.runs.lookup import CommandRefusal, find_open, not_found, ticket_of
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.runs.update_index import (
@@ -66,8 +67,7 @@ def update(
         _attach(core, owner, entry, caller)
         return
     run = find_open(core, workflow_id, ordinal)
-    # Applications update schedules when they start, so they must not wait for a held one (SC-9).
-    if run.held is not None and workflow_id.startswith(SCHEDULE_ID_PREFIX):
+    if run.held is not None and refuses_held_updates(core, run):
         raise CommandRefusal(RunHeld(run.held.text, run.held.reason), run.last_ticket)
     _check_room(core, run)
     _attach(core, run, asked, caller)

@@ -6,12 +6,13 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.diagnostics.policy import DiagnosticHold
-from fusee.base.errors import Backlogged, DecodeError
+from fusee.base.diagnostics.policy import stop_text
+from fusee.base.errors import Backlogged, DecodeError, PayloadMismatch
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.ops.continue_as_new import missing_signals, read_signals, withheld_text
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
+from fusee.engine.runs.lifecycle import hold_for
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.run_state import Signals
 from fusee.engine.runs.update_index import UPDATE_TURN
@@ -192,27 +193,54 @@ def _oldest_that_fits(
     signals = run.signals
     assert signals is not None
     signal = signals.unread[name][0]
-    signals.offered = signal.number
+    decoded, signals.decoded = signals.decoded, None
+    if decoded is not None and decoded[0] is signal:
+        waiter = signals.oldest_waiter(name, program.pending)
+        if decoded[1] is (handler_of(program, name) if waiter is None else waiter):
+            return decoded[1:]
     refusals: dict[object, str] = {}
-    waiting = signals.waiting.get(name, ())
-    waiters = (wait for wait in waiting if program.pending.get(wait.position) is wait)
-    for reader in chain(waiters, [handler_of(program, name)]):
-        if reader is not None and reader.codec not in refusals:
-            try:
-                return reader, reader.read_signal(signal.payload)
-            except DecodeError as error:
-                refusals[reader.codec] = str(error)
+    if (fitting := _decode(signals, program, signal, refusals)) is not None:
+        return fitting
     signals.set_aside(name, set(refusals))
     reason = next(iter(refusals.values()))
     signals.reasons[signal.number] = reason[:UNFIT_REASON_CHARS_MAX]
     why = "its value is encrypted" if core.encryption.encrypts else reason
     text = f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
-    # If a wait has ended without the signal already, a hold would prevent nothing.
-    if core.policy.stops("unreadable-signal") and signal.number not in signals.passed_over:
-        program.machine.mismatch = DiagnosticHold(Finding("unreadable-signal", text))
-    else:
-        core.diagnose("unreadable-signal", text, run, subject=signal.number)
+    core.diagnose("unreadable-signal", text, run, subject=signal.number)
     return None
+
+
+def _decode(
+    signals: Signals, program: Program, signal: SignalReceived, refusals: dict[object, str]
+) -> tuple[SignalReader, Any] | None:
+    """Return the first reader that can decode a signal. `refusals` gets the others' reasons."""
+    signals.offered = signal.number
+    waiting = signals.waiting.get(signal.name, ())
+    waiters = (wait for wait in waiting if program.pending.get(wait.position) is wait)
+    for reader in chain(waiters, [handler_of(program, signal.name)]):
+        if reader is not None and reader.codec not in refusals:
+            try:
+                return reader, reader.read_signal(signal.payload)
+            except DecodeError as error:
+                refusals[reader.codec] = str(error)
+    return None
+
+
+def check_readable(core: Core, run: RunState, signals: Signals, signal: SignalReceived) -> None:
+    """Raise `CommandRefusal` if a run waits for a new signal, and cannot decode it (SG-12)."""
+    program = run.live_program
+    if program is None or run.inbox or signals.unread.get(signal.name):
+        return  # The code may wait for another type when it comes to this signal.
+    refusals: dict[object, str] = {}
+    if (fitting := _decode(signals, program, signal, refusals)) is not None:
+        signals.decoded = signal, *fitting
+    elif (mismatch := program.machine.mismatch) is not None:
+        hold_for(core, run, mismatch)  # A host's program has not answered.
+    elif refusals and core.policy.stops("unreadable-signal", is_strict=True):
+        text = f"{run.key} cannot decode the signal {signal.name!r}, so it was not sent"
+        core.say([Finding("unreadable-signal", text, signal.name, run.key, is_strict=True)])
+        finding = Finding("unreadable-signal", f"{text}: {next(iter(refusals.values()))}")
+        raise CommandRefusal(PayloadMismatch(stop_text(finding)), run.last_ticket)
 
 
 def signals_of(core: Core, run: RunState) -> Signals:

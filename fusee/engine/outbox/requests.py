@@ -30,7 +30,6 @@ from fusee.engine.outbox.messages import (
 from fusee.engine.outbox.receiver import Delivery, receive, refused_with
 from fusee.engine.outbox.results import arrived, end_link, note_recorded, refusal
 from fusee.engine.runs.control import state_of
-from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import (
     SCHEDULED_REUSE_GIVEN,
     ChildLink,
@@ -244,11 +243,6 @@ def _cancelled_wait(core: Core, run: RunState, position: int, target: str) -> Co
 def take_receipt(core: Core, run: RunState, call: Call, receipt: Receipt) -> None:
     """Record the final answer to a call."""
     _record(core, run, _records_of(core, call, receipt))
-    has_ended = run.program is not None and run.program.ending is not None
-    if receipt.failure and call.op == OpKind.CHILD and has_ended:
-        why = describe_failure(receipt.failure)[1]
-        text = f"{run.key} has ended, and its child '{call.name}' was not started: {why}"
-        core.diagnose("child-not-started", text, run)
 
 
 def _records_of(core: Core, call: Call, receipt: Receipt) -> list[AnyRecord]:

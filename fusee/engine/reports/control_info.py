@@ -36,7 +36,7 @@ class ControlEvent(msgspec.Struct, frozen=True):
         name: The name of a signal, or "".
         detail: The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted"
             for a retry with `accept_inputs`; "start=new" or "start=repeat" for one with `start`;
-            or "".
+            "CODE accepted" for one that lets the run go on past a diagnostic; or "".
     """
 
     action: str
@@ -57,6 +57,7 @@ def event_of(record: AnyRecord) -> ControlEvent | None:
     elif isinstance(record, Resumed) and record.request_id:
         action, detail = "retry", "inputs accepted" if record.accepts_inputs else ""
         detail = f"start={record.start}" if record.start else detail
+        detail = f"{record.accepted_code} accepted" if record.accepted_code else detail
     elif isinstance(record, SignalReceived) and record.by:
         action, name = "signal", record.name
     else:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.diagnostics.policy import DiagnosticHold, stop_text
+from fusee.base.diagnostics.policy import DiagnosticHold, hold_text
 from fusee.base.errors import CodeError, DecodeError, NonDeterminism, RunHeld
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.encryption.policy import hold_text_without_data
@@ -105,12 +105,20 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     waiting, run.queries = run.queries, ()
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
-    # Applications update schedules when they start, so they must not wait for a held one (SC-9).
-    if run.updates is not None and run.workflow_id.startswith(SCHEDULE_ID_PREFIX):
+    if core.fails_held_waits and run.is_open:
+        for wake in core.table.awaited.pop((run.workflow_id, run.ordinal), ()):
+            wake(run)
+    if run.updates is not None and refuses_held_updates(core, run):
         for caller in run.updates.withdraw_waiting():
             core.gate.when(run.last_ticket, caller.reply, RunHeld(held.text, held.reason))
     if run.is_open and not held.is_expected:
         _log_hold(core, run, held)
+
+
+def refuses_held_updates(core: Core, run: RunState) -> bool:
+    """Return whether the updates of a run get `RunHeld` while it is held, instead of waiting."""
+    # Applications update schedules when they start, so they must not wait for a held one (SC-9).
+    return core.fails_held_waits or run.workflow_id.startswith(SCHEDULE_ID_PREFIX)
 
 
 def hold_woken(core: Core, run: RunState, program: Program) -> None:
@@ -122,7 +130,7 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
 
 def hold_for_finding(core: Core, run: RunState, finding: Finding) -> None:
     """Hold a run because the settings make an error of a diagnostic (DG-2)."""
-    hold(core, run, Hold(detailed("diagnostic", finding.code), stop_text(finding)))
+    hold(core, run, Hold(detailed("diagnostic", finding.code), hold_text(finding)))
 
 
 def hold_for(core: Core, run: RunState, error: Mismatch) -> None:

@@ -142,6 +142,8 @@ class Signals:
     """The signals that had outlasted a wait of their name when the run was loaded (SG-11)."""
     offered = 0
     """The number of the signal that the waits and the handler were last asked to decode."""
+    decoded: tuple[SignalReceived, Any, Any] | None = None
+    """The newest signal, the reader that has decoded it at its arrival, and its value (SG-12)."""
     stage: int = Stage.RUNNING
     """How far the run is from its end: the last `Finishing` record, or what its live code shows."""
     overtakes = 0
@@ -285,6 +287,11 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     """Set if this worker has lost the run meanwhile, and has got it back. It repeats the step."""
 
     @property
+    def accepted_codes(self) -> tuple[str, ...]:
+        """See `RunState.accepted_codes`."""
+        return self.run.accepted_codes
+
+    @property
     def key(self) -> str:
         """The idempotency key. After a reset or a retry it may name an earlier run (RE-4)."""
         ordinal, reset = self.ordinal, self.run.reset if self.ordinal > 1 else None
@@ -310,6 +317,7 @@ class RunState:
     __slots__ = (
         "_continues",
         "_reset",
+        "accepted_codes",
         "attempts",
         "begun",
         "blocked_turns",
@@ -366,6 +374,8 @@ class RunState:
         self.ordinal = ordinal
         self.shard = shard
         self.started = started
+        self.accepted_codes: tuple[str, ...] = ()
+        """The diagnostics past which an operator has let the run go on (DG-7)."""
         self.start_meaning: StartMeaning = ""
         """What an operator has said about its start. Loading the run sets it (DB-32)."""
         self._continues: Continues | None = None

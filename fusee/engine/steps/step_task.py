@@ -123,6 +123,11 @@ class StepTask(msgspec.Struct, eq=False):
     """The record which says that this attempt's function may have been called (AO-1)."""
 
     @property
+    def accepted_codes(self) -> tuple[str, ...]:
+        """The diagnostics that do not hold the attempt's run (DG-7)."""
+        return ()
+
+    @property
     def run_key(self) -> str:
         """The run's key, "id/ordinal"."""
         return f"{self.workflow_id}/{self.ordinal}"

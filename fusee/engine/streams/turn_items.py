@@ -11,6 +11,7 @@ from zlib import crc32
 
 from msgspec.structs import replace
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.runs.run_state import newest_records
 from fusee.engine.streams.append import append_with_record, totals_of
@@ -19,6 +20,7 @@ from fusee.record.kinds import Immediate, Scheduled, TurnWritten
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
+    from fusee.engine.program import Program
     from fusee.engine.runs.run_state import RunState
     from fusee.engine.streams.writes import Item
 
@@ -56,14 +58,33 @@ class TurnItems:
         """Note that the code goes on where the recorded turn may have waited."""
         self._before_condition = self._before_condition or self._count
 
+    def check(self, program: Program) -> None:
+        """Before the turn is recorded: report a guess about which of its items are new."""
+        if self._recorded is None:
+            return
+        has_call = any(isinstance(one, Scheduled | Immediate) for one in program.machine.out)
+        total = len(self._items)
+        done = self._count_recorded(has_got_further=has_call or program.ending is not None)
+        if done < total or 0 < self._before_condition < total:
+            names = ", ".join(map(repr, sorted(self._names)))
+            text = (
+                f"the code of run {self._run.key} has changed the items before its wait, and Fusee"
+                f" cannot tell which are new. It would write {total - done} of the {self._count}"
+                f" items, so {names} may get repeated or missing ones. To avoid this, give the"
+                " changed workflow a new version"
+            )
+            program.take_finding(Finding("guessed-items", text))
+
+    def _count_recorded(self, *, has_got_further: bool) -> int:
+        """Changed code has written other items. Some are new only if it has also got further."""
+        is_further = has_got_further or self._has_new_call()
+        return self._before_condition if is_further else len(self._items)
+
     def append(self, *, is_end: bool = False) -> None:
         """Append the new items. The turn's records must have been appended."""
         core, run, items, done = self._core, self._run, self._items, 0
         if self._recorded is not None:
-            # Changed code has written other items. Some are new only if it has also got further.
-            done = self._before_condition if is_end or self._has_new_call() else len(items)
-            if done < len(items) or 0 < self._before_condition < len(items):
-                self._warn_of_guess(len(items) - done)
+            done = self._count_recorded(has_got_further=is_end)
         while done < len(items):
             length, _ = batch_length(items[index] for index in range(done, len(items)))
             batch, done = items[done : done + length], done + length
@@ -73,16 +94,6 @@ class TurnItems:
                 before = (run.streams or totals_of(core, run)).count
                 record = replace(record, entries_before=before, streams=tuple(dict(batch)))
             append_with_record(core, run, writes_of(batch, 0, 0, 0), record)
-
-    def _warn_of_guess(self, count: int) -> None:
-        core, names = self._core, ", ".join(map(repr, sorted(self._names)))
-        text = (
-            f"the code of run {self._run.key} has changed the items before its wait, and Fusee"
-            f" cannot tell which are new. It writes {count} of the {self._count} items; check"
-            f" {names} for repeated or missing ones. To avoid this, give the changed workflow a"
-            " new version"
-        )
-        core.diagnose("guessed-items", text, self._run, ticket=core.log.appended)
 
     def _has_new_call(self) -> bool:
         """Return whether the journal has an operation that follows the recorded items."""

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.diagnostics.entry import Finding
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import HANGS_MAX
@@ -48,6 +47,7 @@ from fusee.engine.turns.finishing import note_stage, report_unread
 from fusee.engine.turns.inbox import release_weight
 from fusee.engine.turns.long_replay import decode_in_slices, decoder_if_long
 from fusee.engine.turns.passed_over import find_passed_over
+from fusee.engine.turns.unfinished import report_unfinished, undelivered
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.skipped_inputs import choose_skipped
@@ -61,6 +61,7 @@ from fusee.record.kinds import (
     Closed,
     Completed,
     Delivered,
+    OpKind,
     Outcome,
     Scheduled,
     Status,
@@ -78,6 +79,7 @@ if TYPE_CHECKING:
 
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
+STRICT_REPLAYS = FormatLevel.STRICT_REPLAYS
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 GRACE_US = 30_000_000
 """How long a run whose code has ended waits for steps with effects that it did not await."""
@@ -161,7 +163,6 @@ def load(core: Core, run: RunState) -> Controlled | None:
         links_of(run, decoder)
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
-    machine.policy = core.policy
     if run.time_hints is not None:
         machine.time_reads.hints, run.time_hints = run.time_hints, None
     return _begin(core, run, machine, cancel)
@@ -209,6 +210,7 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.begun = history.begun
     run.writers = history.writers
     run.start_meaning = history.start_meaning
+    run.accepted_codes = history.accepted_codes
     if history.written is not None:
         run.writers = run.writers or {}
     if history.started.workflow == SCHEDULE_WORKFLOW:
@@ -223,6 +225,9 @@ def _begin(
     With `cancel`, the journal has no turn. If the first turn has something to record, the code had
     therefore not begun. The turn is then discarded, and `cancel` is returned.
     """
+    machine.policy = core.policy
+    if run.accepted_codes or machine.facts.format_level < STRICT_REPLAYS:
+        machine.policy = core.policy.of_run(machine.facts.format_level, run.accepted_codes)
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Hold):
         hold(core, run, loaded)
@@ -329,6 +334,8 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
         _check_replay(core, run, program, history)
         if run.program is None or machine.history is not None:
             return
+        if program.items is not None:
+            program.items.check(program)
     if machine.mismatch is not None:
         hold_for(core, run, machine.mismatch)
         return
@@ -503,8 +510,10 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
         called = [op for op in program.called if op.position in program.pending]
         _cancel_if_failed(core, run, program, called)
         return False
+    if program.leaves_tasks and any(op.kind is OpKind.SEND for _, op in undelivered(run, program)):
+        return False  # A task may await the receipt of its message, and then go on.
     effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
-    if not effects:
+    if not (effects or program.is_cancelling_tasks):
         return True
     assert program.ending is not None
     run.finishing = True
@@ -513,7 +522,9 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
     if not is_unlimited and GRACE_POSITION not in run.timers:
         core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
     _cancel_if_failed(core, run, program, effects)
-    return not any(HANDLERS[op.kind].blocks_close(op) for op in effects)
+    return not (
+        program.is_cancelling_tasks or any(HANDLERS[op.kind].blocks_close(op) for op in effects)
+    )
 
 
 def _cancel_if_failed(core: Core, run: RunState, program: Program, ops: list[PendingOp]) -> None:
@@ -535,7 +546,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
         ending, asked = control.final_outcome(run, ending), run.control.state.next_start
     links = run.links
     if program.pending or program.leaves_tasks or (links is not None and links.children):
-        _report_unfinished(run, program, ending.status)
+        report_unfinished(run, program, ending.status)
         if links is not None and ending.status is Status.COMPLETED:
             report_forgotten(core, run, links, program)
         if (mismatch := program.machine.mismatch) is not None:
@@ -588,21 +599,6 @@ def _raised(ending: RunOutcome) -> str:
     site, source = raise_site(ending.payload), ending.called.source
     is_elsewhere = site and not (source and site.endswith(source))
     return f"{ending.text}; the error began at {site}" if is_elsewhere else ending.text
-
-
-def _report_unfinished(run: RunState, program: Program, status: Status) -> None:
-    """Report the steps and tasks that the end cuts off (CT-13). Only a success hides their loss."""
-    has_returned = status in (Status.COMPLETED, Status.CONTINUED)
-    names = [
-        f"'{op.name}'" for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)
-    ]
-    if names:
-        text = f"{run.key} ended while steps still ran; abandoned: {', '.join(names)}"
-        program.take_finding(Finding("abandoned-steps" if has_returned else "step-cut-off", text))
-    if program.leaves_tasks and (tasks := program.unfinished_tasks()):
-        code = "unfinished-tasks" if has_returned else "cancelled-tasks"
-        text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
-        program.take_finding(Finding(code, text))
 
 
 def closed(

@@ -21,12 +21,13 @@ from msgspec.structs import replace
 
 from fusee.base.errors import ConfigError
 from fusee.host.calls import CALLS_MAX
+from fusee.host.diagnostics import actions_for_program
 from fusee.host.messages import incoming, outgoing
 from fusee.host.pool_attempts import run_in_program, serving_of
 from fusee.host.simulation.machine import REST_US, Machine
 from fusee.host.simulation.steps import StepMessage
 from fusee.loop.current_loop import RunningLoop
-from fusee.runtime.config import MEMORY
+from fusee.runtime.config import MEMORY, policy_of
 from fusee.step_worker.serving import check_serving
 from fusee.testing.world.world import LOGGERS
 
@@ -84,7 +85,7 @@ class _Session:
         """The same for the last one that has an answer."""
 
     def run(self) -> None:
-        self._pipe.release(outgoing.Opened(dict(self._config.diagnostics or {})))
+        self._pipe.release(outgoing.Opened(actions_for_program(policy_of(self._config))))
         while True:
             with self._machine.world.logged():
                 while self._end is None:

@@ -24,7 +24,7 @@ from fusee.record.codec.schema import plan_of
 from fusee.record.codec.tags import ANY
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Container
 
 _UNFIT: Any = object()
 _Members = dict[str, Any]
@@ -148,7 +148,8 @@ class Adaptation:
                 _dropped(cls, key, field)
                 for field in missing.values()
                 for key, item in unknown.items()
-                if _lifted(field.annotation, item) not in (_UNFIT, field.default)
+                if key not in dropped_fields(cls)
+                and _lifted(field.annotation, item) not in (_UNFIT, field.default)
             ]
         if extra == "forbid" or _struct_option(cls, "forbid_unknown_fields"):
             return {key: item for key, item in members.items() if key not in unknown}
@@ -174,10 +175,17 @@ class Adaptation:
         return self._items((field.annotation for field in fields), items, place)
 
 
+def dropped_fields(cls: type) -> Container[str]:
+    """Return the names that a class declares as removed, so that none is taken for a rename."""
+    names: str | Container[str] = getattr(cls, "__fusee_dropped__", ())
+    return (names,) if isinstance(names, str) else names
+
+
 def _dropped(cls: type, key: str, field: StoredField) -> str:
     return (
         f"the stored field {key!r:.80} is dropped, and {cls.__qualname__}.{field.name} gets its"
-        " default; if a deploy has renamed the field, keep the old name until such runs have ended"
+        " default; if a deploy has renamed the field, keep the old name until such runs have ended."
+        f" If it has removed the field, give the class `__fusee_dropped__ = ({key!r:.80},)`"
     )
 
 

@@ -75,14 +75,14 @@ def report_untyped_subclass(value: Any) -> None:
     cls: type = class_of(value)
     found = _subclass_of(cls)
     if found.added and not found.overridden:
-        _report_plain(cls, f"member {found.added!r}")
+        _report_plain(cls, f"member {found.added!r}", "lost-class")
 
 
-def _report_plain(cls: type, part: str) -> None:
+def _report_plain(cls: type, part: str, code: str = "lossy-value") -> None:
     is_supported = hasattr(cls, "_fields") or hasattr(cls, "__members__")
     remedy = "annotate its class" if is_supported else "use fusee.register_type for its class"
     base = _subclass_of(cls).base
-    _report(cls, f"is a plain {base}, without its {part}; {remedy}, or convert it first")
+    _report(cls, f"is a plain {base}, without its {part}; {remedy}, or convert it first", code)
 
 
 @lru_cache(maxsize=_CLASSES_MAX)
@@ -163,8 +163,8 @@ def has_data(item: Any) -> bool:
     return bool(item) if cls.__module__ in _PLAIN_MODULES else not is_resource_class(cls)
 
 
-def _report(cls: type, text: str) -> None:
-    diagnose("lossy-value", f"the stored copy of a {cls.__module__}.{cls.__qualname__} {text}")
+def _report(cls: type, text: str, code: str = "lossy-value") -> None:
+    diagnose(code, f"the stored copy of a {cls.__module__}.{cls.__qualname__} {text}")
 
 
 def clear_loss_caches() -> None:

@@ -123,6 +123,11 @@ class Codec:
         finally:
             json_source.reset(token)
 
+    @property
+    def is_unchecked(self) -> bool:
+        """Whether a decoded value, or a part of it, may have any class."""
+        return ANY in reachable(self.plan)
+
     def review(self, value: Any, data: bytes, *, is_own: bool = False) -> Any:
         """Return the value that a replay has decoded, and warn if it may differ from the original.
 

@@ -31,6 +31,10 @@ def warn_of_rename(cls: Any, recorded: tuple[str, ...]) -> None:
     names = _field_names(cls)
     new = [name for name in names if name not in recorded]
     old = [name for name in recorded if name not in names and not name.startswith("_")]
+    if new and old:
+        from fusee.record.codec.changed_types import dropped_fields  # A late import (LI-1).
+
+        old = [name for name in old if name not in dropped_fields(cls)]
     if new and old and _sets_fields(cls):
         varying_defaults.diagnose(
             "likely-rename",

@@ -14,7 +14,6 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from fusee.base.checksum import hash128
-from fusee.base.diagnostics.entry import INFO
 from fusee.base.errors import DecodeError, PayloadError
 from fusee.base.format_levels import FormatLevel
 from fusee.loop.evict import Evicted
@@ -88,11 +87,9 @@ def _reads_back(codec: Codec, data: bytes) -> bool:
 
 def _report_unrecorded(activation: Activation, output: object) -> None:
     """Log a line of information: nothing proves that the validation has generated a value."""
-    activation.run_log.diagnose(
-        "agent-output-unrecorded",
+    activation.run_log.info(
         "cannot record an agent's output of the type %s, so a replay generates its values again",
         type(output).__qualname__,
-        level=INFO,
     )
 
 

@@ -10,11 +10,13 @@ from __future__ import annotations
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.errors import DecodeError
+from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.format_levels import call_at_level
+from fusee.base.language import is_host
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
 from fusee.journal.texts import without_handler
@@ -32,11 +34,12 @@ from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.read_values import payload_to_read, record_value
-from fusee.sdk.ops.untyped_inputs import check_input
+from fusee.sdk.ops.untyped_inputs import refuse_mismatch, warn_of_mismatch
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
+    from fusee.base.diagnostics.policy import Policy
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.kinds import SignalReceived
     from fusee.sdk.activation import Activation
@@ -44,6 +47,15 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 R = TypeVar("R")
+_BUGS = frozenset(
+    (
+        *("NameError", "UnboundLocalError", "ImportError", "ModuleNotFoundError"),
+        *("ReferenceError", "NoSuchMethodError", "NoSuchFieldError", "NoClassDefFoundError"),
+    )
+)
+"""The errors that only wrong code causes, in Python and in the other languages."""
+_MISUSES = frozenset(("AttributeError", "TypeError", "NullPointerException", "ClassCastException"))
+"""Those that a value of a wrong class causes too."""
 
 
 class SignalDecorator(Generic[T]):
@@ -66,12 +78,15 @@ class SignalDecorator(Generic[T]):
 class SignalHandler:
     """One registered handler. Implements `engine.program.SignalReader`."""
 
-    def __init__(self, signal: Signal[Any], function: Callable[..., object], level: int) -> None:
+    def __init__(
+        self, signal: Signal[Any], function: Callable[..., object], level: int, policy: Policy
+    ) -> None:
         self.name = signal.name
         self.codec = signal.codec
         self.is_async = inspect.iscoroutinefunction(function)
         self.function = function
         self._level = level
+        self._policy = policy
         self._takes_value = _accepts(function, None)
         if not (self._takes_value or _accepts(function)):
             raise TypeError(
@@ -85,7 +100,15 @@ class SignalHandler:
 
     def read_signal(self, payload: bytes) -> Any:
         """Decode the value of a signal. Raises `DecodeError`."""
-        return call_at_level(self._level, self.codec.decode, payload)
+        value = call_at_level(self._level, self.codec.decode, payload)
+        if self.codec.annotation is Any:
+            refuse_mismatch(self._policy, "signal", self.name, self.function, value)
+        return value
+
+    @property
+    def gets_unchecked_values(self) -> bool:
+        """Whether a sender can give the function a value of any class, or a part of one."""
+        return self._takes_value and self.codec.is_unchecked
 
     def read_recorded(self, payload: bytes) -> Any:
         """Decode the value of a signal that this handler has got before."""
@@ -99,10 +122,17 @@ class SignalHandler:
 class SignalHandlers:
     """The signal handlers of one loaded run. Implements `engine.program.SignalHandlers`."""
 
-    def __init__(self, activation: Activation, variables: VarContext, module: str) -> None:
+    def __init__(
+        self,
+        activation: Activation,
+        variables: VarContext,
+        module: str,
+        hold_reason: Callable[[BaseException], str],
+    ) -> None:
         self._activation: Activation = weakref.proxy(activation)  # It refers to this object.
         self._variables = variables
         self._module = module
+        self._hold_reason = hold_reason
         self.by_name: dict[str, SignalHandler] = {}
         self.running: dict[WorkflowTask[object], bool] = {}
         """The tasks of the handlers that have not ended, and whether Fusee has cancelled each."""
@@ -124,7 +154,7 @@ class SignalHandlers:
             return
         is_new = signal.name not in self.by_name
         handler = self.by_name[signal.name] = SignalHandler(
-            signal, function, activation.format_level
+            signal, function, activation.format_level, activation.machine.policy
         )
         if not is_new or self._is_registering or activation.continued_at is not None:
             return
@@ -253,26 +283,30 @@ class SignalHandlers:
         IN_HANDLER.set("signal")
         loop, name = self._activation.loop, f"signal {handler.name}"
         if handler.codec.annotation is Any and not self._activation.is_replaying():
-            check_input(self._activation.run_log, "signal", handler.name, handler.function, value)
+            warn_of_mismatch(
+                self._activation.run_log, "signal", handler.name, handler.function, value
+            )
         try:
             result = handler(value)
         except Exception as error:
-            self._log_failure(name, error)
+            self._log_failure(handler, error)
             return
         if inspect.isawaitable(result):
             work = result if inspect.iscoroutine(result) else _awaited(result)
             task: WorkflowTask[object] = loop.create_task(work, name=name)
             self.running[task] = False
-            task.add_done_callback(self._note_end)
+            task.add_done_callback(partial(self._note_end, handler))
 
-    def _note_end(self, task: WorkflowTask[object]) -> None:
+    def _note_end(self, handler: SignalHandler, task: WorkflowTask[object]) -> None:
         self.running.pop(task, None)
         error = None if task.cancelled() else task.exception()
         if error is not None and not isinstance(error, Evicted):
-            self._log_failure(task.get_name(), error)
+            self._log_failure(handler, error)
 
-    def _log_failure(self, name: str, error: BaseException) -> None:
+    def _log_failure(self, handler: SignalHandler, error: BaseException) -> None:
         activation, run = self._activation, self._activation.run_state
+        name, is_bug = f"signal {handler.name}", self._is_bug(handler, error)
+        is_held = activation.machine.policy.stops("signal-handler-failed", is_strict=is_bug)
         # The journal has no outcome of a handler, so a replay cannot tell whether the error is new.
         if activation.machine.replaying and not run.viewing:
             text = (
@@ -280,13 +314,28 @@ class SignalHandlers:
                 " error when that signal arrived, changed code has lost the signal's effect: fix"
                 " the handler, and reset the run if it has gone on"
             )
-            activation.take_finding(Finding("handler-fails-on-replay", text, name))
+            activation.take_finding(
+                Finding("handler-fails-on-replay", text, name, is_strict=is_held)
+            )
         elif not run.viewing:  # This process logs the error itself, so its replays need not.
             activation.services.report(run, Finding("handler-fails-on-replay", "", name, run.key))
-        message = f"the handler of {name} failed, and the run goes on"
+        message = f"the handler of {name} failed{'' if is_held else ', and the run goes on'}"
         activation.loop.call_exception_handler(
-            {"message": message, "exception": error, "code": "signal-handler-failed"}
+            {
+                "message": message,
+                "exception": error,
+                "code": "signal-handler-failed",
+                "is_strict": is_bug,
+            }
         )
+
+    def _is_bug(self, handler: SignalHandler, error: BaseException) -> bool:
+        """Return whether an error is a mistake of the code. No sender may cause a hold (SG-13)."""
+        if self._hold_reason(error):
+            return True
+        name = error.type if is_host() and isinstance(error, StepFailed) else type(error).__name__
+        name = name.rpartition(".")[2]
+        return name in _BUGS or (name in _MISUSES and not handler.gets_unchecked_values)
 
 
 def deliver_to_handler(activation: Activation, arrival: OpResult) -> bool:

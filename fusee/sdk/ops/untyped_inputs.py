@@ -1,7 +1,7 @@
-"""Warn of a value that contradicts the annotation of a signal's or an update's handler.
+"""Refuse a value that contradicts the annotation of a signal's or an update's handler.
 
 The type of a value comes from its `Signal` or `Update`, so a handler under a plain name gets any
-value. Such a handler is correct while its callers are, so only a wrong value causes the warning.
+value. Such a handler is correct while its callers are, so only a wrong value is refused.
 """
 
 from __future__ import annotations
@@ -11,40 +11,52 @@ from types import CodeType, UnionType
 from typing import TYPE_CHECKING, Any, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
+from fusee.base.errors import DecodeError
 from fusee.base.exits import on_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.base.diagnostics.policy import Policy
     from fusee.sdk.run_log import RunLog
 
 _ANNOTATIONS: WeakKeyDictionary[CodeType, Any] = WeakKeyDictionary()
 """The annotation of each handler's input."""
 
 
-def check_input(
+def refuse_mismatch(
+    policy: Policy, kind: str, name: str, handler: Callable[..., object], value: object
+) -> None:
+    """Raise `DecodeError` for a new, wrong value if that is an error."""
+    if (text := _mismatch(kind, name, handler, value)) and policy.stops("untyped-input"):
+        raise DecodeError(f"{text} [untyped-input]")
+
+
+def warn_of_mismatch(
     log: RunLog, kind: str, name: str, handler: Callable[..., object], value: object
 ) -> None:
-    """Warn of a wrong value. `kind` is "signal" or "update". A replay must not call this."""
+    """Warn of a wrong value that a handler gets. A replay must not call this."""
+    if text := _mismatch(kind, name, handler, value):
+        log.diagnose("untyped-input", text, subject=(kind, name))
+
+
+def _mismatch(kind: str, name: str, handler: Callable[..., object], value: object) -> str:
+    """Describe a wrong value, or return "". `kind` is "signal" or "update"."""
     code = getattr(handler, "__code__", None)
     # The handlers under one decorator share the code of its wrapper.
     if type(code) is not CodeType or hasattr(handler, "__wrapped__"):
-        return
+        return ""
     if code not in _ANNOTATIONS:
         _ANNOTATIONS[code] = _annotation_of(handler) or Any
     if _ANNOTATIONS[code] is Any or fits(value, _ANNOTATIONS[code]):
-        return
-    if not fits(value, _annotation_of(handler)):  # Handlers with equal code may differ in it.
-        log.diagnose(
-            "untyped-input",
-            "the handler of %s %r gets a value of the class %s, which its annotation does not"
-            " allow; register it with a typed fusee.%s, so that Fusee checks and converts values",
-            kind,
-            name,
-            type(value).__name__,
-            kind.title(),
-            subject=(kind, name),
-        )
+        return ""
+    if fits(value, _annotation_of(handler)):  # Handlers with equal code may differ in it.
+        return ""
+    return (
+        f"the handler of {kind} {name!r} gets a value of the class {type(value).__name__}, which"
+        f" its annotation does not allow; register it with a typed fusee.{kind.title()}, so that"
+        " Fusee checks and converts values"
+    )
 
 
 @on_error(default=None)

@@ -32,7 +32,7 @@ from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.repeated_updates import Repetitions
-from fusee.sdk.ops.untyped_inputs import check_input
+from fusee.sdk.ops.untyped_inputs import refuse_mismatch, warn_of_mismatch
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -167,8 +167,11 @@ class Updates:
 
     def _validate(self, name: str, payload: bytes) -> Exception | None:
         handler, queries = self.handlers[name], self._activation.queries
+        codec, function = handler._update.codecs[0], handler._function  # pyright: ignore[reportPrivateUsage]
         try:
-            value = handler._update.codecs[0].decode(payload)  # pyright: ignore[reportPrivateUsage]
+            value = codec.decode(payload)
+            if codec.annotation is Any:
+                refuse_mismatch(self._activation.machine.policy, "update", name, function, value)
         except DecodeError as error:
             return error
         check = handler._validator  # pyright: ignore[reportPrivateUsage]
@@ -218,7 +221,7 @@ class Updates:
             return False
         record_value(machine, position, codec, payload, value)
         if codec.annotation is Any and not self._activation.is_replaying():
-            check_input(self._activation.run_log, "update", name, handler._function, value)  # pyright: ignore[reportPrivateUsage]
+            warn_of_mismatch(self._activation.run_log, "update", name, handler._function, value)  # pyright: ignore[reportPrivateUsage]
         variables = self._variables.copy()
         variables.run(IN_HANDLER.set, "update")
         if not update_id:

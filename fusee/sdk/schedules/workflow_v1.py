@@ -521,6 +521,13 @@ class _Scheduler:
             times_s = self._times_of(backfill)
         except ValueError as error:
             raise BadValue(str(error)) from None
+        doubtful = [] if backfill.repeat else started.doubtful(self.state.started, times_s)
+        if doubtful and self._activation.machine.policy.stops("inexact-backfill"):
+            raise BadValue(
+                f"the schedule no longer knows whether {len(doubtful)} of these times have had a"
+                f" run, from {time_text(doubtful[0])} to {time_text(doubtful[-1])}. Check them, and"
+                " backfill the missing ones with the option repeat [inexact-backfill]"
+            )
         has_lanes = self._activation.services.group_level() >= FormatLevel.SCHEDULE_BACKFILLS
         waiting = sum(entry.is_backfill or not has_lanes for entry in self.state.waiting)
         if waiting + len(times_s) > WAITING_MAX:
@@ -611,7 +618,8 @@ class _Scheduler:
         times_s = recorded(self._activation, list[int], lambda: self._times_of(backfill))
         if backfill.repeat:
             return self._offer_again(times_s, backfill.overlap)
-        if doubtful := started.doubtful(self.state.started, times_s):
+        doubtful = started.doubtful(self.state.started, times_s)
+        if doubtful and not self._activation.machine.policy.stops("inexact-backfill"):
             self._ctx.log.diagnose(
                 "inexact-backfill",
                 "has skipped %d times of a backfill, from %s to %s, which may never have had a run:"

@@ -100,7 +100,7 @@ class Replayer:
         hash_seeds: int = 1,
         key: KeySource | None = None,
         interceptors: Iterable[Interceptor] = (),
-        strict: bool = False,
+        strict: bool | None = None,
         diagnostics: Mapping[str, Action] | None = None,
         open_only: bool = False,
     ) -> None:

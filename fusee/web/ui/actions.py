@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from fusee.api import requests
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.policy import check_code
 from fusee.base.errors import ReservedId
 from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import RunStatus
@@ -172,7 +173,10 @@ async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) ->
             raise ValueError("this form has already sent another value; open it again")
         return {"signal": signal.signal_id}
     if action.name == "retry":
-        retry = requests.RetryRequest(info.id, info.ordinal, request_id, info.ordinal)
+        code = check_code(form["accept"]) if form.get("accept") else ""
+        retry = requests.RetryRequest(
+            info.id, info.ordinal, request_id, info.ordinal, accepted_code=code
+        )
         return {"run": (await target.call(retry)).ordinal}
     if action.name in ("dismiss", "undismiss"):
         await target.call(requests.DismissRequest(info.id, info.ordinal, action.name == "dismiss"))

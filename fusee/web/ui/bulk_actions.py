@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from urllib.parse import urlencode
 
 from fusee.api.requests import DismissRequest
+from fusee.base.diagnostics.policy import check_code
 from fusee.base.errors import BadQuery
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import ORDINAL_MAX
@@ -118,6 +119,8 @@ class _Wanted(NamedTuple):
     action: BulkAction
     query: str
     ticked: tuple[str, ...]
+    accepted_code: str
+    """The diagnostic past which a retry lets the runs go on, or ""."""
 
     @classmethod
     def of(cls, call: PageCall) -> _Wanted:
@@ -126,11 +129,16 @@ class _Wanted(NamedTuple):
         if action is None:
             raise ValueError(f"there is no such action; the actions are: {', '.join(ACTIONS)}")
         ticked = cast("QueryParams", call.parameters).getlist("run")
-        return cls(action, call.parameters.get("query", ""), tuple(ticked))
+        code = call.parameters.get("accept", "") if action.name == "retry" else ""
+        return cls(
+            action, call.parameters.get("query", ""), tuple(ticked), code and check_code(code)
+        )
 
     def link(self, page: str, **more: object) -> str:
         """Return the URL of a page about the same action and runs."""
         given = {"do": self.action.name, "query": self.query, "run": self.ticked, **more}
+        if self.accepted_code:
+            given["accept"] = self.accepted_code
         return f"./{page}?{urlencode(given, doseq=True)}"
 
     def runs(self) -> ListRequest | bulk.Selection:
@@ -148,7 +156,7 @@ class _Wanted(NamedTuple):
             case "signal":
                 return bulk.signal(*signal, request_id)
             case "retry":
-                return bulk.retry(request_id)
+                return bulk.retry(request_id, self.accepted_code)
             case "dismiss" | "undismiss" as verb:
                 return bulk.dismiss(is_dismissed=verb == "dismiss")
             case "delete":

@@ -380,7 +380,8 @@ pub struct ControlEvent {
     /// The name of a signal, or "".
     pub name: String,
     /// The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
-    /// with `accept_inputs`; "start=new" or "start=repeat" for one with `start`; or "".
+    /// with `accept_inputs`; "start=new" or "start=repeat" for one with `start`; "CODE accepted"
+    /// for one that lets the run go on past a diagnostic; or "".
     pub detail: String,
 }
 

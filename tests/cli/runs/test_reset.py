@@ -8,11 +8,12 @@ import pty
 
 import pytest
 
-from fusee import WorkflowFailed, WorkflowTimedOut
+from fusee import Context, WorkflowFailed, WorkflowTimedOut, workflow
 from tests.embed.runs.test_reset import checkout_of
 from tests.support.apps import dev_shop as shop
 from tests.support.fakes.owners import live
 from tests.support.fakes.payments import Bank, review
+from tests.support.waiting import wait_until
 
 
 def test_a_reset_needs_confirmation_and_works_without_an_engine(fusee, shop_dir):
@@ -134,6 +135,37 @@ def test_bad_requests_are_refused(fusee, shop_dir, words, exit_code, text):
         result = fusee("runs", *words, "--dir", shop_dir)
 
     assert (result.exit_code, text in result.stderr) == (exit_code, True), result.stderr
+
+
+@workflow(hold_on=(KeyError,))
+async def hasty(ctx: Context, has_bug: bool = False) -> str:
+    if has_bug:
+        raise KeyError
+    ctx.sleep("1d")
+    return "done"
+
+
+def test_a_retry_lets_one_run_or_all_go_on_past_a_diagnostic(fusee, tmp_path):
+    def retry(*words):
+        return fusee("runs", "retry", *words, "--dir", tmp_path)
+
+    def held():
+        return fusee("runs", "count", "--query", "held IS NOT NULL", "--dir", tmp_path).stdout
+
+    with live(tmp_path, [hasty]) as owner:
+        runs = [owner.start(hasty, name, name == "d") for name in "abcd"]
+        wait_until(held, lambda count: count == "4\n")
+
+        misspelt = retry("a", "--accept", "unawaited-operations")
+        assert (misspelt.exit_code, "did you mean" in misspelt.stderr) == (2, True)
+        assert retry("a", "--accept", "unawaited-operation").exit_code == 0
+        assert owner.call(runs[0].result) == "done"
+        assert (
+            retry("--query", "run > 0", "--accept", "unawaited-operation", "--yes").exit_code == 0
+        )
+
+        assert [owner.call(run.result) for run in runs[1:3]] == ["done", "done"]
+        assert owner.call(runs[3].describe).control_events == []
 
 
 def test_a_bulk_retry_takes_timed_out_runs_only_if_the_query_names_them(fusee, tmp_path):

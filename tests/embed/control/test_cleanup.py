@@ -271,11 +271,8 @@ async def test_a_background_task_does_not_keep_a_cancelled_run_open(form, caplog
 @pytest.mark.parametrize(
     ("form", "how", "lines"),
     [
-        ("plain", "return", 1),
         ("plain", "raise", 1),
-        ("plain", "continue", 1),
         ("plain", "terminate", 1),
-        ("deaf", "return", 1),
         ("tidy", "return", 0),
         ("tidy", "raise", 0),
     ],

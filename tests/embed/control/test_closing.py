@@ -83,7 +83,7 @@ async def start_and_end(world, flow, pending: str, how: str) -> fusee.Run[None]:
 async def test_a_step_with_effects_delays_the_end(how):
     end, service = ENDS[how], Service()
     flow = flow_with(service)
-    async with opened(flow) as world:
+    async with opened(flow, strict=False) as world:
         try:
             run = await start_and_end(world, flow, "step", how)
 

@@ -78,6 +78,7 @@ async def test_the_last_replica_logs_the_loss_and_the_return_of_its_quorum_once(
         backups = [name for name in NAMES if name != primary]
         last, *gone = [primary, *backups] if role == "primary" else [*backups, primary]
         caplog.clear()
+        caplog.set_level(logging.INFO)
         for name in gone:
             group.kill(name)
         (lost,) = await logged(caplog, f"replica {last}: no quorum for ")
@@ -91,7 +92,7 @@ async def test_the_last_replica_logs_the_loss_and_the_return_of_its_quorum_once(
         line for line in caplog.messages if re.match(f"replica {last}: (no )?quorum ", line)
     )
     assert re.search(r"no quorum for [\d.]+ s in view \d+, whose primary is \w; reason", lost)
-    assert re.search(r"after [\d.]+ s; the primary is \w in view \d+ \[quorum-restored]$", restored)
+    assert re.search(r"after [\d.]+ s; the primary is \w in view \d+$", restored)
 
 
 @pytest.mark.real

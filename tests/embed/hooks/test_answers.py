@@ -107,7 +107,7 @@ async def test_an_answer_of_another_type_fails_the_operation():
         return Answer("yes")
 
     ask = asking(start)
-    async with opened(ask) as world:
+    async with opened(ask, strict=False) as world:
         with pytest.raises(
             fusee.WorkflowFailed,
             match=r"EncodeError: step .* has run, .*: the value of completion 'approval'",

@@ -57,7 +57,9 @@ async def collector(ctx: Context, last_step_s: float) -> None:
 def test_a_collector_that_ends_when_idle_handles_every_acknowledged_signal(
     seed: int, last_step_s: float
 ) -> None:
-    sim = Simulator([collector], seed=seed, faults=Faults(crash=0.1) if seed else None)
+    sim = Simulator(
+        [collector], seed=seed, faults=Faults(crash=0.1) if seed else None, strict=False
+    )
     handled = sim.stub(handle, lambda number: None)
 
     async def scenario(sim: Simulator) -> None:

@@ -20,7 +20,7 @@ async def reads(ctx: Context, count: int) -> list[str]:
 async def test_a_signal_that_does_not_fit_stays_unread_and_stops_nobody(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(reads) as world:
+    async with opened(reads, strict=False) as world:
         run = await world.engine.start(reads, "w", 2)
         for value in ({"no": "text"}, None, "a"):
             await run.signal("note", value)
@@ -31,7 +31,7 @@ async def test_a_signal_that_does_not_fit_stays_unread_and_stops_nobody(
             "w/1 leaves signal 1 unread because no wait can decode it: signal 'note'" in caplog.text
         )
         log = list(world.log)
-    async with opened(reads, log=log) as world:
+    async with opened(reads, log=log, strict=False) as world:
         run = world.engine.get(reads, "w")
         await run.signal("note", 7)
         await run.signal(note, "b")
@@ -52,7 +52,7 @@ async def test_a_signal_that_one_wait_cannot_read_goes_to_one_that_can(is_early:
         first = await (ctx.wait_for(number) if early is None else early)
         return [first, await ctx.wait_for(number), await ctx.wait_for(number)]
 
-    async with opened(retyped) as world:
+    async with opened(retyped, strict=False) as world:
         run = await world.engine.start(retyped, "w")
         for value in (1, 2, "a", 3):
             await run.signal("note", value)

@@ -160,7 +160,7 @@ async def test_after_a_long_downtime_unread_signals_come_before_overdue_timers()
 async def test_one_signal_id_is_one_signal_and_the_first_payload_stands(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(reads) as world:
+    async with opened(reads, strict=False) as world:
         run = await world.engine.start(reads, "w", 2)
         await run.signal(note, "first", signal_id="s1")
         await run.signal(note, "first", signal_id="s1")
@@ -168,7 +168,7 @@ async def test_one_signal_id_is_one_signal_and_the_first_payload_stands(
         await run.signal(note, "other", signal_id="s1")
         assert "came again with another value" in caplog.text
         log = list(world.log)
-    async with opened(reads, log=log) as again:
+    async with opened(reads, log=log, strict=False) as again:
         run = again.engine.get(reads, "w")
         await run.signal(note, "first", signal_id="s1")
         await run.signal(note, "second", signal_id="s2")
@@ -421,7 +421,7 @@ async def reads_and_continues(ctx: Context, is_first: bool) -> None:
 async def test_another_signal_under_a_used_id_is_reported(
     state: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with opened(reads_and_continues) as world:
+    async with opened(reads_and_continues, strict=False) as world:
         run = await world.engine.start(reads_and_continues, "w", state == "read by an earlier run")
         assert await run.signal("approved", True, signal_id="s") is None
         await world.settle()

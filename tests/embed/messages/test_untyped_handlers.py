@@ -1,4 +1,4 @@
-"""A handler under a plain name gets any value, but the log warns of one of another class."""
+"""A handler under a plain name gets any value, except one that its annotation does not allow."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def doubling(ctx: Context) -> list[Any]:
 @pytest.mark.parametrize("kind", ["update", "signal"])
 @in_loop
 async def test_a_value_that_contradicts_the_annotation_is_logged_once(kind, caplog):
-    async with opened(doubling) as world:
+    async with opened(doubling, strict=False) as world:
         run = await world.engine.start(doubling, "a")
         await getattr(run, kind)("double", 1)
         await world.settle()
@@ -49,6 +49,23 @@ async def test_a_value_that_contradicts_the_annotation_is_logged_once(kind, capl
         assert await run.result() == [2, "22", "33"]
         assert caplog.text.count(f"{kind} 'double' gets a value of the class str") == 1
         assert "[untyped-input]" in caplog.text
+
+
+@pytest.mark.parametrize("kind", ["update", "signal"])
+@in_loop
+async def test_a_value_that_contradicts_the_annotation_is_refused_and_holds_no_run(kind):
+    async with opened(doubling) as world:
+        run = await world.engine.start(doubling, "a")
+        await world.settle()
+
+        with pytest.raises(
+            (fusee.DecodeError, fusee.PayloadMismatch), match="gets a value of the class str"
+        ):
+            await getattr(run, kind)("double", "2")
+        for value in 1, 2, 3:
+            await getattr(run, kind)("double", value)
+
+        assert await run.result() == [2, 4, 6]
 
 
 @fusee.workflow
@@ -77,7 +94,7 @@ async def booting(ctx: Context) -> int:
 )
 @in_loop
 async def test_a_handler_that_needs_no_value_takes_a_signal_without_one(name, value, warns, caplog):
-    async with opened(booting) as world:
+    async with opened(booting, strict=False) as world:
         run = await world.engine.start(booting, "a")
         await run.signal(name, value)
 

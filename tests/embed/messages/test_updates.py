@@ -170,7 +170,7 @@ async def test_a_handler_that_raises_fails_only_its_update() -> None:
 async def test_one_id_runs_once_while_running_after_continuing_and_after_the_end(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(account) as world:
+    async with opened(account, strict=False) as world:
         run = await world.engine.start(account, "a")
         calls = [await begun(world, run.update(slow_add, 5, update_id="u")) for _ in range(2)]
         assert [p.name for p in (await run.describe()).pending if p.kind == "update"] == [
@@ -290,7 +290,7 @@ async def test_a_run_that_returns_waits_for_its_handlers_and_rejects_new_updates
 async def test_continue_as_new_drains_handlers_and_passes_waiting_updates_on(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(account) as world:
+    async with opened(account, strict=False) as world:
         run = await world.engine.start(account, "a", 7)
         running = await begun(world, run.update(slow_add, 0))
         await run.signal(end, "continue")
@@ -555,7 +555,7 @@ async def test_the_step_of_a_running_handler_delays_continue_as_new_and_does_not
         await ctx.condition(lambda: ctx.running_updates)
         return ctx.continue_as_new(False)
 
-    async with opened(busy) as world:
+    async with opened(busy, strict=False) as world:
         run = await world.engine.start(busy, "b", True)
         call = await begun(world, run.update(peek))
         await held.called("look")

@@ -94,7 +94,7 @@ def test_a_late_continue_as_new_in_a_handler_leaves_the_end_of_the_run_alone(lev
             await run.update("late")
         return await run.result()
 
-    sim = Simulator([ends])
+    sim = Simulator([ends], strict=False)
     sim.world.settings = replace(sim.world.settings, format_level=level)
 
     assert sim.run(scenario) == ("the first run" if end == "returned" else "the next run")

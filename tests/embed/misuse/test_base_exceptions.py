@@ -50,7 +50,7 @@ async def test_a_query_that_looks_at_a_cancelled_operation_fails_alone() -> None
 @KINDS
 @in_loop
 async def test_a_signal_does_not_fit_whatever_its_class_raises(kind: str) -> None:
-    async with opened(listens) as world:
+    async with opened(listens, strict=False) as world:
         run = await world.engine.start(listens, "w")
         await run.signal("touchy", {"kind": kind})
         await run.signal(touchy, Touchy("fine"))
@@ -106,7 +106,7 @@ async def test_an_error_that_nobody_awaits_is_told_though_it_cannot_be_formatted
         await ctx.sleep(0)
         return "done"
 
-    async with opened(forgets) as world:
+    async with opened(forgets, strict=False) as world:
         assert await world.engine.run(forgets, "w") == "done"
     assert "Answer" in caplog.text
 

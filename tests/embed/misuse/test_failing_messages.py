@@ -203,7 +203,9 @@ async def test_an_error_that_cannot_be_described_ends_or_holds_only_its_run(plac
         await ctx.wait_for("begin")
         await place(ctx, fail)
 
-    async with Engine.open(":memory:", workflows=[flow, sound], **SETTINGS[settings]) as engine:
+    async with Engine.open(
+        ":memory:", workflows=[flow, sound], **SETTINGS[settings], strict=False
+    ) as engine:
         for name in ERRORS:
             run = await engine.start(flow, name, name)
             await run.signal("begin")

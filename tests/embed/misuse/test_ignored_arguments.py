@@ -33,7 +33,7 @@ async def result_of(call: Callable[[Any], Any]) -> Any:
     async def parent(ctx: Context) -> Any:
         return await call(ctx)
 
-    async with opened(parent, child) as world:
+    async with opened(parent, child, strict=False) as world:
         return await world.finish(world.engine.run(parent, "p"))
 
 

@@ -224,7 +224,7 @@ async def reports_refusals(ctx: Context) -> list[str]:
 )
 @in_loop
 async def test_the_refusal_links_to_the_recipe_but_keeps_its_text_in_an_older_run(level, link):
-    async with opened(reports_refusals) as world:
+    async with opened(reports_refusals, strict=False) as world:
         world.core.log.format_level = level
         await world.engine.start(reports_refusals, "w")
         await world.settle()

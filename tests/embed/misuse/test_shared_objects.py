@@ -260,7 +260,7 @@ async def test_an_older_run_that_went_on_without_its_refused_task_replays(monkey
 
     with monkeypatch.context() as older_release:
         older_release.setattr("fusee.loop.refusals._watch_current_task", lambda: None)
-        async with opened(flow) as world:
+        async with opened(flow, strict=False) as world:
             world.engine.runtime.backend.node.format_level = 5
             await started(world, flow, "a")
 
@@ -279,7 +279,7 @@ async def test_a_refusal_that_the_task_catches_is_logged(caplog):
             await shared.wait()
         return await ctx.step(one)
 
-    async with opened(flow) as world:
+    async with opened(flow, strict=False) as world:
         assert await world.engine.run(flow, "a") == 1
 
     assert "a/1 asyncio refused a wait for an object of another run" in caplog.text

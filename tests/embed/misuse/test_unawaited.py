@@ -53,7 +53,7 @@ def test_a_sleep_and_a_wait_that_nobody_awaits_are_told_with_their_lines(
 ) -> None:
     @in_loop
     async def scenario() -> None:
-        async with opened(hasty) as world:
+        async with opened(hasty, strict=False) as world:
             assert await world.finish(world.engine.run(hasty, "h")) == 9
 
     scenario()

@@ -84,7 +84,7 @@ async def sound(ctx: Context) -> int:
 def test_a_run_that_ends_by_a_speechless_error_fails_and_stops_no_other(speechless: Any) -> None:
     @in_loop
     async def claim() -> None:
-        async with opened(speechless, sound) as world:
+        async with opened(speechless, sound, strict=False) as world:
             with pytest.raises(WorkflowFailed, match="run w/1 failed"):
                 await world.finish(world.engine.run(speechless, "w"))
             assert await world.engine.run(sound, "s") == 7

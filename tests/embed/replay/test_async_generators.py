@@ -129,13 +129,13 @@ async def leaves_a_reader(ctx: Context) -> None:
 
 
 @in_loop
-async def test_what_a_task_still_iterates_over_does_not_end_for_it() -> None:
+async def test_a_task_that_still_iterates_is_cancelled_and_does_not_see_the_end() -> None:
     done.clear()
     async with opened(leaves_a_reader) as world:
         await world.finish(world.engine.run(leaves_a_reader, "w"))
     assert "unlock b" in done
     assert "read all" not in done
-    assert "unlock a" not in done
+    assert "unlock a" in done
 
 
 @workflow(hold_on=(NameError,))

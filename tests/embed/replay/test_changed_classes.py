@@ -37,11 +37,11 @@ async def test_a_field_keeps_its_value_or_the_log_warns(
     tmp_path, caplog, changes, result, warnings
 ):
     (old, cls), (new, _) = version(cents=(int, 0), fee=(int, 0)), version(**changes)
-    async with Engine.open(tmp_path, workflows=[old]) as engine:
+    async with Engine.open(tmp_path, workflows=[old], strict=False) as engine:
         run = await engine.start(old, "r", cls(cents=5, fee=1))
         await until(run.describe, lambda info: any(op.name == "go" for op in info.pending))
 
-    async with Engine.open(tmp_path, workflows=[new]) as engine:
+    async with Engine.open(tmp_path, workflows=[new], strict=False) as engine:
         run = engine.get(new, "r")
         await run.signal("go")
         assert await run.result() == result

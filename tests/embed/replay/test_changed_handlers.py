@@ -30,7 +30,7 @@ async def cart(ctx: Context) -> list[int]:
 @asynccontextmanager
 async def with_changed_limit(before, after):
     limits["count"] = before
-    async with Engine.open(":memory:", workflows=[cart]) as engine:
+    async with Engine.open(":memory:", workflows=[cart], strict=False) as engine:
         run = await engine.start(cart, "w")
         with suppress(UpdateFailed):
             await run.update("add", 9)
@@ -62,15 +62,15 @@ async def test_an_update_that_no_longer_fails_gets_a_warning(caplog):
 
 def test_the_replayer_warns_of_an_update_that_no_longer_fails(tmp_path, caplog):
     async def record():
-        async with Engine.open(tmp_path, workflows=[cart]) as engine:
+        async with Engine.open(tmp_path, workflows=[cart], strict=False) as engine:
             with pytest.raises(UpdateFailed):
                 await (await engine.start(cart, "w")).update("add", 9)
 
     limits["count"] = 5
     asyncio.run(record())
-    Replayer([cart]).replay_id(tmp_path, "w")
+    Replayer([cart], strict=False).replay_id(tmp_path, "w")
     assert "its caller was told" not in caplog.text
 
     limits["count"] = 10
-    assert Replayer([cart]).replay_id(tmp_path, "w").same == 1
+    assert Replayer([cart], strict=False).replay_id(tmp_path, "w").same == 1
     assert "succeeds, but its caller was told that it failed" in caplog.text

@@ -189,7 +189,7 @@ async def test_an_accepted_or_unproven_loss_is_a_warning(
 ):
     await shop.begin(first)
 
-    assert await shop.end(second, {"new": CLASS}, "new", **settings) is False
+    assert await shop.end(second, {"new": CLASS}, "new", strict=False, **settings) is False
     assert codes(caplog) == [code]
 
 
@@ -197,7 +197,7 @@ async def test_an_accepted_or_unproven_loss_is_a_warning(
 async def test_a_moved_class_is_a_warning_for_a_run_of_any_level(shop, caplog):
     await shop.begin(None)
 
-    assert await shop.end(None, {"old": CLASS, "new": CLASS}, "new") is False
+    assert await shop.end(None, {"old": CLASS, "new": CLASS}, "new", strict=False) is False
     assert codes(caplog) == ["missing-error-class"]
 
 

@@ -210,7 +210,7 @@ def pay_asking(places):
 async def test_a_run_that_gets_both_answers_at_two_places_warns_once(places, warnings, caplog):
     log = await first_round(pay_asking(""))
     for _ in range(2):  # The second engine replays the change of the answer.
-        async with opened(pay_asking(places), log=log) as world:
+        async with opened(pay_asking(places), log=log, strict=False) as world:
             await world.engine.get("bill", "b").signal(go)
             await world.settle()
         log = world.log

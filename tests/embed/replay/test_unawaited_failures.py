@@ -123,9 +123,73 @@ async def status_of(body, restarts, **settings):
 )
 @in_loop
 async def test_a_lost_failure_is_reported(body, restarts, caplog):
-    assert await status_of(body, restarts) == "completed"
+    assert await status_of(body, restarts, strict=False) == "completed"
     assert codes_in(caplog) == ["unawaited-failure"]
     assert "the error of step 'fail' was never retrieved" in caplog.text
+    assert await status_of(body, restarts) == "running"
+    assert "is held (diagnostic:unawaited-failure)" in caplog.text
+
+
+async def ping() -> None:
+    raise ConnectionError
+
+
+async def discards_it(ctx):
+    for _round in range(2):
+        _ = ctx.step(ping)
+        await ctx.step(work)
+    await go_on(ctx)
+    _ = ctx.options(name="last").step(ping)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@in_loop
+async def test_a_step_that_is_assigned_to_an_underscore_may_fail(restarts, caplog):
+    assert await status_of(discards_it, restarts) == "completed"
+    assert "the error of step 'last' was never retrieved" in caplog.text
+    assert codes_in(caplog) == []
+
+
+@workflow
+async def audit(ctx: Context) -> None:
+    raise ValueError("no auditor")
+
+
+@pytest.mark.parametrize(
+    ("child_id", "held"), [("audit", None), ("o", "diagnostic:unawaited-failure")]
+)
+@in_loop
+async def test_an_abandoned_child_may_fail_but_must_start(child_id, held):
+    @workflow
+    async def order(ctx: Context) -> None:
+        ctx.options(close_policy="abandon").child(audit, child_id)
+        await go_on(ctx)
+
+    async with opened(order, audit) as world:
+        run = await world.engine.start(order, "o")
+        await world.settle()
+        await run.signal("go")
+        await world.settle()
+
+        info = await run.describe()
+    assert (info.status, info.held) == ("running" if held else "completed", held)
+
+
+@pytest.mark.parametrize("body", [drops_it, keeps_it])
+@in_loop
+async def test_an_upgrade_holds_no_run_for_a_failure_that_it_has_recorded(body):
+    @workflow
+    async def order(ctx: Context) -> None:
+        await body(ctx)
+
+    async with opened(order, strict=False) as world:
+        world.engine.runtime.backend.node.format_level = 8
+        await world.engine.start(order, "o")
+        await world.settle()
+
+    async with opened(order, log=world.log) as world:
+        await world.engine.get(order, "o").signal("go")
+        assert await world.finish(world.engine.get(order, "o").result()) is None
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -145,4 +209,4 @@ async def test_a_lost_failure_is_reported(body, restarts, caplog):
 )
 @in_loop
 async def test_a_correct_program_is_not_held(body, status, restarts):
-    assert await status_of(body, restarts, diagnostics={"unawaited-failure": "error"}) == status
+    assert await status_of(body, restarts) == status

@@ -35,7 +35,7 @@ def run(flow: fusee.Workflow[[], None]) -> None:
     async def scenario(sim: Simulator) -> None:
         await (await sim.engine.start(flow, "a")).result()
 
-    Simulator([flow], seed=1).run(scenario)
+    Simulator([flow], seed=1, strict=False).run(scenario)
 
 
 @pytest.mark.parametrize("call", CALLS)
@@ -74,6 +74,8 @@ def test_a_finally_that_gathers_until_the_work_is_done_unwinds() -> None:
     async def leaves_it(ctx: Context) -> None:
         task = asyncio.create_task(drains(ctx))
         await asyncio.wait([task], timeout=1)
+        raise KeyError  # A return would cancel the task first.
 
-    run(leaves_it)
+    with pytest.raises(fusee.WorkflowFailed):
+        run(leaves_it)
     assert 0 < max(spins) < SPINS_MAX - 1

@@ -330,7 +330,7 @@ async def test_runs_that_continue_between_two_pages_are_not_missed(order, monkey
 @in_loop
 async def test_a_list_that_cannot_catch_up_ends_with_a_warning(monkeypatch, caplog):
     monkeypatch.setattr(bulk, "PAGE_RUNS_MAX", 2)
-    async with Engine.open(":memory:", workflows=[inbox]) as engine:
+    async with Engine.open(":memory:", workflows=[inbox], strict=False) as engine:
         lister = ContinuingLister(engine, await started(engine, 5), pages=1_000)
 
         await bulk.select(lister, bulk.control("terminate", "", "n"), "Team = 'a'")

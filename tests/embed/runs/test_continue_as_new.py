@@ -115,14 +115,14 @@ async def test_a_request_leads_to_its_chain_and_to_no_other_run() -> None:
 
 @in_loop
 async def test_a_signal_that_comes_again_is_known_to_the_whole_chain() -> None:
-    async with opened(reader) as world:
+    async with opened(reader, strict=False) as world:
         run = await world.engine.start(reader, "w", 3, [])
         for text in ("a", "a", "b", "a", "b"):
             await run.signal(word, text, signal_id=text)
             await world.settle()
         assert await run.query(heard) == ["a", "b"]
         log = world.log
-    async with opened(reader, log=log) as world:
+    async with opened(reader, log=log, strict=False) as world:
         run = world.engine.get(reader, "w")
         await run.signal(word, "another text", signal_id="a")
         await run.signal(word, "c", signal_id="c")
@@ -238,7 +238,7 @@ async def forgetful(ctx: Context, times: int) -> str | None:
 def test_a_continuation_that_is_not_returned_is_told_loudly(caplog) -> None:
     @in_loop
     async def claim() -> None:
-        async with opened(forgetful) as world:
+        async with opened(forgetful, strict=False) as world:
             with pytest.raises(WorkflowFailed, match="write `return ctx.continue_as_new") as raised:
                 await world.engine.run(forgetful, "w", 1)
             assert isinstance(raised.value.__cause__, CodeError)

@@ -122,7 +122,7 @@ def test_the_end_waits_a_while_for_steps_that_the_code_cannot_await(
         assert await run.result() == "a"
         assert sorted(set(done)) == expected
 
-    Simulator([leaves], seed=1).run(scenario)
+    Simulator([leaves], seed=1, strict=False).run(scenario)
 
 
 NO_LOOKS = ("never", "cancel", "late done")
@@ -157,7 +157,7 @@ async def ahead(ctx: Context, look: str) -> list[str]:
 async def test_a_signal_in_a_wait_moves_on_unless_the_code_has_looked_at_it(
     look: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with opened(ahead) as world:
+    async with opened(ahead, strict=False) as world:
         run = await world.engine.start(ahead, "w", look)
         for text in "abc":
             await run.signal(word, text)

@@ -32,8 +32,7 @@ async def work(name: str, rounds: int = 0) -> str:
 async def forgets_steps(ctx: Context) -> str:
     for i in range(3):
         ctx.step(work, f"{i}", 9 - 3 * i)
-    ctx.sleep("1h")
-    ctx.wait_for("nothing")
+    asyncio.gather(ctx.sleep("1h"), ctx.wait_for("nothing"))
     return "done"
 
 
@@ -46,7 +45,7 @@ async def test_a_run_that_returned_waits_for_its_steps_live_and_after_any_crash(
     ledger.keys.clear()
     story = await crash_at_every_point([forgets_steps], drive_forgets, ledger)
     assert story.result == "done"
-    async with opened(forgets_steps, log=story.log) as again:
+    async with opened(forgets_steps, log=story.log, strict=False) as again:
         journal = await again.engine.get(forgets_steps, "w").journal()
         assert [(e.kind, e.outcome) for e in journal] == [
             ("step", '"0"'), ("step", '"1"'), ("step", '"2"'), ("sleep", None),
@@ -65,7 +64,7 @@ async def abandons(ctx: Context) -> str:
 async def test_after_the_grace_a_stuck_step_is_abandoned_and_named_in_the_log(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(abandons) as world:
+    async with opened(abandons, strict=False) as world:
         run = await world.engine.start(abandons, "w")
         await held.called("stuck")
         world.advance(29)
@@ -367,7 +366,7 @@ async def drops_a_failing_task(ctx: Context) -> str:
 
 @in_loop
 async def test_errors_nobody_awaits_are_told_in_the_log(caplog: pytest.LogCaptureFixture) -> None:
-    async with opened(drops_a_failing_task) as world:
+    async with opened(drops_a_failing_task, strict=False) as world:
         await world.engine.run(drops_a_failing_task, "w")
         gc.collect()
         log = list(world.log)
@@ -375,7 +374,7 @@ async def test_errors_nobody_awaits_are_told_in_the_log(caplog: pytest.LogCaptur
     assert "ZeroDivisionError" in caplog.text
     assert "LookupError: nobody awaits this" in caplog.text
     caplog.clear()
-    async with opened(drops_a_failing_task, log=log[:-1]) as again:
+    async with opened(drops_a_failing_task, log=log[:-1], strict=False) as again:
         await again.engine.get(drops_a_failing_task, "w").result()
     assert "ZeroDivisionError" not in caplog.text, "replay is mute"
 

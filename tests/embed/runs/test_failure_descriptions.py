@@ -183,7 +183,7 @@ async def test_a_condition_is_known_after_a_failover(is_parked, tmp_path):
 @pytest.mark.parametrize("is_parked", [False, pytest.param(True, marks=pytest.mark.stays("parks"))])
 @in_loop
 async def test_a_wait_and_a_handler_give_the_same_warnings_about_signals(flow, is_parked):
-    async with opened(flow) as world:
+    async with opened(flow, strict=False) as world:
         run = await world.engine.start(flow, "w")
 
         async def warning(signal_id):

@@ -189,20 +189,17 @@ async def test_lowering_a_rate_does_not_refill_its_bucket(restarts):
 
 
 @pytest.mark.parametrize(
-    ("key", "text", "warnings"),
+    ("key", "text"),
     [
-        (Enum("Region", {"EU": "eu"}, type=str).EU, "Region.EU", 2),
-        (StrEnum("Tier", {"GOLD": "gold"}).GOLD, "gold", 0),
-        (-7, "-7", 0),
-        (UUID(int=7), str(UUID(int=7)), 0),
+        (Enum("Region", {"EU": "eu"}, type=str).EU, "eu"),
+        (StrEnum("Tier", {"GOLD": "gold"}).GOLD, "gold"),
+        (-7, "-7"),
+        (UUID(int=7), str(UUID(int=7))),
     ],
 )
-def test_a_key_is_its_text_and_warns_once_if_its_value_has_another(key, text, warnings, caplog):
-    for _ in range(2):
-        assert KEYED.key(key).options == KEYED.key(text).options
-        assert fusee.Limit("accounts", 1).key(key).use.key == text
-
-    assert caplog.text.count("counts as another key") == warnings
+def test_a_key_is_the_text_of_its_value(key, text):
+    assert KEYED.key(key).options == KEYED.key(text).options
+    assert fusee.Limit("accounts", 1).key(key).use.key == text
 
 
 @in_loop

@@ -43,7 +43,7 @@ async def start(engine: Engine, request_id: str, x: int) -> Run[str]:
 
 @in_loop
 async def test_a_start_repeated_after_others_used_its_id_makes_no_second_run() -> None:
-    async with opened(waits) as world:
+    async with opened(waits, strict=False) as world:
         first = await start(world.engine, "click-1", 1)
         await first.signal(go, "a")
         await first.result()
@@ -62,7 +62,7 @@ async def test_a_start_repeated_after_others_used_its_id_makes_no_second_run() -
         assert (differs.ordinal, differs.input_differs) == (1, True)
         assert len(world.records(StartedWithHeaders)) == 3
         log = list(world.log)
-    async with opened(waits, log=log) as later:
+    async with opened(waits, log=log, strict=False) as later:
         assert [(await start(later.engine, f"click-{n}", n)).ordinal for n in (1, 2, 3)] == [
             1,
             2,

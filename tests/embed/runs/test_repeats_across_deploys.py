@@ -53,7 +53,7 @@ other_differences = pytest.mark.parametrize(
 @other_differences
 @in_loop
 async def test_any_other_difference_is_reported(first, second):
-    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+    async with fusee.Engine.open(":memory:", workflows=[order], strict=False) as engine:
         await send_all(engine, first)
 
         assert await send_all(engine, second) == (True, True, "changed")
@@ -85,7 +85,7 @@ async def test_a_further_key_of_a_map_is_another_input(caplog):
 
 @in_loop
 async def test_a_further_argument_is_another_input():
-    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+    async with fusee.Engine.open(":memory:", workflows=[order], strict=False) as engine:
         once = engine.options(request_id="click")
         await once.start(order, "order", 1)
 

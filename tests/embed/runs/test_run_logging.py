@@ -66,7 +66,7 @@ def test_a_failure_that_is_faster_than_its_caller_is_not_told_twice(
 ) -> None:
     @in_loop
     async def scenario() -> None:
-        async with opened(sold_out) as world:
+        async with opened(sold_out, strict=False) as world:
             run = await world.engine.start(sold_out, "order-1", days)
             with pytest.raises(WorkflowFailed):
                 await run.result()

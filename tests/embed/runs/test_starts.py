@@ -143,7 +143,7 @@ async def test_a_terminated_run_and_its_successor_are_one_atomic_group() -> None
 
 @in_loop
 async def test_the_same_request_is_the_same_run_before_any_policy() -> None:
-    async with opened(waits) as world:
+    async with opened(waits, strict=False) as world:
         engine = world.engine.options(request_id="click-1")
         first, again = await engine.start(waits, "w", 1), await engine.start(waits, "w", 1)
         assert (again.ordinal, again.started_by_me, again.input_differs) == (1, True, False)
@@ -155,7 +155,7 @@ async def test_the_same_request_is_the_same_run_before_any_policy() -> None:
         assert other_input.input_differs
         assert len(world.records(StartedWithHeaders)) == 1
         log = list(world.log)
-    async with opened(waits, log=log) as later:
+    async with opened(waits, log=log, strict=False) as later:
         run = await later.engine.options(request_id="click-1").start(waits, "w", 1)
         assert await run.result() == "a 1"
 

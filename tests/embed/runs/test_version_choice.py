@@ -55,10 +55,10 @@ async def test_children_and_schedules_get_the_passed_version_unless_one_follows_
 @in_loop
 async def test_a_schedule_whose_version_is_gone_warns_once_about_a_choice_without_order(caplog):
     old = job_of("5d41402")
-    async with opened(old) as world:
+    async with opened(old, strict=False) as world:
         await world.engine.schedules.put("s", Cron("@yearly"), old, False)
 
-    async with opened(job_of("0b7e4d1"), job_of("f3a91c2"), log=world.log) as world:
+    async with opened(job_of("0b7e4d1"), job_of("f3a91c2"), log=world.log, strict=False) as world:
         for _ in range(2):
             run_id = await world.engine.schedules.trigger("s", overlap="allow_all")
             assert await world.engine.get("job", run_id).result() == "f3a91c2"

@@ -151,7 +151,7 @@ async def test_a_new_schedule_ignores_the_reset_run_of_a_deleted_one():
 @in_loop
 async def test_a_backfill_warns_if_it_skips_times_whose_history_is_inexact(monkeypatch, caplog):
     monkeypatch.setattr("fusee.sdk.schedules.started.SPANS_MAX", 2)
-    async with opened(job, clock=clock_at("12:30")) as world:
+    async with opened(job, clock=clock_at("12:30"), strict=False) as world:
 
         async def backfill(time):
             count = await schedules.backfill("s", at(time), at(time), overlap="allow_all")

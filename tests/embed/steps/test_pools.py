@@ -99,10 +99,9 @@ async def wait_for_ever() -> None:
     await asyncio.Event().wait()
 
 
-def opened(directory=":memory:"):
-    return Engine.open(
-        directory, workflows=[embedding, rendering, chain, withdrawing, asking, leaving]
-    )
+def opened(directory=":memory:", **settings):
+    workflows = [embedding, rendering, chain, withdrawing, asking, leaving]
+    return Engine.open(directory, workflows=workflows, **settings)
 
 
 async def failure_of(run):
@@ -207,7 +206,7 @@ async def test_a_failure_can_set_the_delay_before_the_next_attempt():
 )
 @with_manual_time
 async def test_a_result_of_the_wrong_type_fails_the_step_and_names_the_field(value, field):
-    async with opened() as engine:
+    async with opened(strict=False) as engine:
         run, worker = await engine.start(rendering, "a"), ScriptedWorker(engine)
         token, call = await worker.take()
 
@@ -230,7 +229,7 @@ async def test_a_bigint_from_typescript_is_read_as_an_int():
 
 @with_manual_time
 async def test_a_wrong_result_is_not_retried():
-    async with opened() as engine:
+    async with opened(strict=False) as engine:
         run, worker = await started(engine, attempts=3), ScriptedWorker(engine)
 
         await worker.finish((await worker.take())[0], value="text")

@@ -132,7 +132,7 @@ async def asks_for_too_much(ctx: Context) -> str:
 
 @in_loop
 async def test_a_result_that_memory_has_no_room_for_fails_the_step() -> None:
-    async with opened(asks_for_too_much) as world:
+    async with opened(asks_for_too_much, strict=False) as world:
         assert "its effects happened" in await world.engine.run(asks_for_too_much, "w")
 
 
@@ -152,9 +152,9 @@ def test_a_result_that_cannot_be_recorded_does_not_run_the_function_again(value:
     @in_loop
     async def scenario() -> None:
         calls.clear()
-        async with opened(bad_results) as world:
+        async with opened(bad_results, strict=False) as world:
             live = await world.finish(world.engine.run(bad_results, "w", value))
-        async with opened(bad_results, log=world.log[:-1]) as again:
+        async with opened(bad_results, log=world.log[:-1], strict=False) as again:
             replayed = await again.finish(again.engine.get(bad_results, "w").result())
         assert calls == [value]
         assert "its effects happened" in live

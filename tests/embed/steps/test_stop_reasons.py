@@ -85,10 +85,10 @@ async def test_the_result_of_a_step_that_has_seen_draining_counts(tmp_path, kind
 @in_loop
 async def test_an_outcome_that_is_discarded_is_logged(tmp_path, pool, caplog):
     caplog.set_level(logging.INFO)
-    async with Engine.open(tmp_path / "data", workflows=[upload], drain=300, strict=True) as engine:
+    async with Engine.open(tmp_path / "data", workflows=[upload], drain=300) as engine:
         await begun(engine, "in_task", tmp_path, "closing", pool=pool)
 
-    (line,) = (one for one in caplog.records if "outcome-discarded" in one.getMessage())
+    (line,) = (one for one in caplog.records if "is discarded" in one.getMessage())
     assert line.levelno == logging.INFO
     assert "the outcome of step 'in_task' of run r/1 is discarded" in line.getMessage()
 

@@ -1,7 +1,6 @@
-"""A step whose result cannot be stored says that it has run, and `strict` holds its run (ST-14)."""
+"""A step whose result cannot be stored says that it has run, and holds its run (ST-14)."""
 
 import threading
-from dataclasses import replace
 
 import pytest
 
@@ -9,7 +8,7 @@ import fusee
 from fusee import Context, Engine, Retry, current_step, workflow
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from tests.embed.replay.test_diagnostics import codes_in
-from tests.embed.replay.test_holds import CONFIG, in_each_mode, waiting_run
+from tests.embed.replay.test_holds import in_each_mode, waiting_run
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, until
 from tests.support.fakes.step_workers import ScriptedWorker
@@ -56,14 +55,14 @@ async def pay(ctx: Context, step: str) -> str:
 )
 @in_loop
 async def test_the_error_says_first_that_the_function_has_run(caplog, step):
-    async with Engine.open(":memory:", workflows=[pay], blocked_after=None) as engine:
+    async with Engine.open(":memory:", workflows=[pay], blocked_after=None, strict=False) as engine:
         assert (await engine.run(pay, "a", step)).startswith(OPENING)
     assert codes_in(caplog).count("unstorable-result") == 1
 
 
 @in_loop
 async def test_strict_lets_a_function_fail_with_an_encode_error_of_its_own():
-    async with Engine.open(":memory:", workflows=[pay], strict=True) as engine:
+    async with Engine.open(":memory:", workflows=[pay]) as engine:
         assert await engine.run(pay, "a", "failing") == "the function's own error"
 
 
@@ -82,7 +81,7 @@ async def test_strict_holds_the_run_and_the_fixed_step_runs_with_the_same_key(tm
         except Exception:
             calls.append("caught")
 
-    async with waiting_run(tmp_path, mode, keys, replace(CONFIG, strict=True)) as scene:
+    async with waiting_run(tmp_path, mode, keys) as scene:
         scene.fault = pays
         await scene.run.signal("end")
         await scene.run.signal("go")
@@ -102,7 +101,7 @@ async def test_strict_holds_the_run_and_the_fixed_step_runs_with_the_same_key(tm
 )
 @with_manual_time
 async def test_strict_holds_the_run_of_a_remote_step_until_a_retry(outcome):
-    async with Engine.open(":memory:", workflows=[pay], strict=True) as engine:
+    async with Engine.open(":memory:", workflows=[pay]) as engine:
         run, worker = await engine.start(pay, "a", "remote"), ScriptedWorker(engine)
         token, first = await worker.take()
         await worker.finish(token, **outcome)

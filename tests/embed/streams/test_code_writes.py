@@ -161,8 +161,8 @@ async def test_writes_can_change_in_the_code_of_an_open_run(old, new, expected, 
 @pytest.mark.parametrize(
     ("waits", "expected", "warning"),
     [
-        (False, ["old", "changed", "new"], "writes 2 of the 2 items"),
-        (True, ["old"], "writes 0 of the 2 items"),
+        (False, ["old", "changed", "new"], "write 2 of the 2 items"),
+        (True, ["old"], "write 0 of the 2 items"),
     ],
 )
 @in_loop
@@ -183,10 +183,10 @@ async def test_a_deploy_that_changes_items_and_ends_their_wait_is_logged(
         if waits:
             await ctx.condition(lambda: False)
 
-    async with opened(before) as first:
+    async with opened(before, strict=False) as first:
         await first.engine.start(before, "a")
         await first.settle()
-    async with opened(flow, log=first.log) as second:
+    async with opened(flow, log=first.log, strict=False) as second:
         await second.settle()
         if waits:
             await second.engine.get(flow, "a").terminate()
@@ -211,14 +211,14 @@ async def test_code_that_gets_further_after_a_deploy_writes_its_new_items(texts,
 
         return flow
 
-    async with opened(before := version(["waiting"], False)) as first:
+    async with opened(before := version(["waiting"], False), strict=False) as first:
         await first.engine.start(before, "a")
         await first.settle()
-    async with opened(flow := version(texts, True), log=first.log[:]) as second:
+    async with opened(flow := version(texts, True), log=first.log[:], strict=False) as second:
         await second.finish(second.engine.get(flow, "a").result())
 
     for length in range(len(first.log), len(second.log) + 1):  # A crash at each ticket.
-        async with opened(flow, log=second.log[:length]) as world:
+        async with opened(flow, log=second.log[:length], strict=False) as world:
             assert await entries(world.engine.get(flow, "a")) == ["waiting", "approved"]
 
 

@@ -61,20 +61,15 @@ export class Handlers {
     this.#set("query", name, (value) => handle(checkReceived(schema, value, where)));
   }
 
-  onUpdate({ name, schema, isPlain }: Message, handle: Handler, validate?: Handler): void {
+  onUpdate({ name, schema }: Message, handle: Handler, validate?: Handler): void {
     const [execution, where] = [this.#execution, `the input of update ${name}`];
     execution.command({ type: "on_update", name, validates: !!(validate || schema) });
     this.#set("update", name, (value) => handle(execution.schemas.received(schema, value, where)));
     this.#set("validate", name, (value) => {
       const input = checkReceived(schema, value, where);
       const verdict = validate?.(input);
-      if (isPlain && typeof verdict === "string") throw new Error(verdict);
-      if (typeof verdict === "string" || verdict === false) {
-        const text = () =>
-          `accepts the update ${name}, although its validator has returned` +
-          ` ${verdict === false ? "false" : "a string"}; throw an error to refuse an update`;
-        execution.warn("ignored-validator-result", text, name);
-      }
+      if (typeof verdict === "string") throw new Error(verdict);
+      if (verdict === false) throw new Error(`the validator of update ${name} has returned false`);
       return verdict;
     });
   }

@@ -17,7 +17,8 @@ import java.time.Instant;
  * could not record names yet.
  * @param name The name of a signal, or "".
  * @param detail The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
- * with {@code acceptInputs}; "start=new" or "start=repeat" for one with {@code start}; or "".
+ * with {@code acceptInputs}; "start=new" or "start=repeat" for one with {@code start}; "CODE accepted" for one
+ * that lets the run go on past a diagnostic; or "".
  */
 public record ControlEvent(
         @JsonProperty("action") String action,
