@@ -23,6 +23,7 @@ ENTRIES = (
         "The data directory is on a file system that may lose acknowledged work.",
         "Use a local disk.",
         stops="opening",
+        strict_if="the directory is in memory, as on tmpfs, and not below the temporary directory",
     ),
     Diagnostic(
         "certificate-mismatch",
@@ -31,12 +32,6 @@ ENTRIES = (
         "Use the certificate that was issued for this replica.",
         stops="opening",
         is_strict=True,
-    ),
-    Diagnostic(
-        "unauthenticated-web",
-        "`public_url` names another host, and the web server has no authentication.",
-        "Set tokens, client certificates or a trusted proxy.",
-        stops="opening",
     ),
     Diagnostic(
         "doubtful-token",
