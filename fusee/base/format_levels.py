@@ -232,8 +232,8 @@ class FormatLevel(IntEnum):
     """A run is held if its code reads the clock, draws a random value or has an effect."""
     REPLAYED_INPUTS = 9
     """A run is held if an input differs at each replay, or if a deploy has changed its paging."""
-    UNBEGUN_CANCELLATIONS = 9
-    """A run that is cancelled before it has begun ends without running code."""
+    DEBOUNCED_ATTRIBUTES = 9
+    """A debounced start replaces the search attributes of a run that has not begun."""
     RESTARTED_CHILDREN = 9
     """A child starts again if its ID last belonged to an earlier run of its parent."""
     UNAWAITED_CHILDREN = 9

@@ -428,8 +428,8 @@ async def test_a_route_chooses_the_form_of_its_values_and_its_restarts():
         await run.result()
         await run.reset(to=1)
 
-        assert await sent(encode=encode) == [PAID, PAID, "<end>"]
-        assert await sent(encode=encode, restarts="all") == [PAID, "<restart>", PAID, "<end>"]
+        assert await sent(encode=encode, restarts=False) == [PAID, PAID, "<end>"]
+        assert await sent(encode=encode) == [PAID, "<restart>", PAID, "<end>"]
         assert (await sent())[0]["order_id"] == 7
         with pytest.raises(HTTPException, match="DecodeError"):
             await sent(fusee.Stream[int]("payments"), encode=encode)
