@@ -78,7 +78,7 @@ function selectionOf(query: string, options: Matching | undefined) {
  *
  * @example
  * ```ts
- * const client = Client.connect({ url: "http://127.0.0.1:7118", token });
+ * const client = Client.connect({ url: "http://127.0.0.1:7118", token: process.env.API_TOKEN });
  * const run = await client.start(checkout, "order-1", 990, { requestId: "click-1" });
  * console.log(await run.result({ signal: AbortSignal.timeout(5000) }));
  * ```

@@ -7,6 +7,7 @@ import { ConfigError, EngineError, OutcomeUnknown } from "../errors.js";
 import { LOSSY_VALUE, type LossReporter } from "../losses.js";
 import { nextTurn, now, sleep } from "../timers.js";
 import { parseJson } from "../values.js";
+import { userTokenFor } from "./user-token.js";
 
 export interface Request {
   method: string;
@@ -39,7 +40,7 @@ export interface Transport extends LossReporter {
 export interface HttpOptions {
   /** The address of the API, or one for each replica. The default is `http://127.0.0.1:7118`. */
   url?: string | readonly string[];
-  /** The token. Only `fusee dev` needs none. */
+  /** The token. `fusee dev` needs none, and a step worker finds that of its own user. */
   token?: string;
   /** For how many seconds of each outage a call is repeated. The default is 30. */
   retrySeconds?: number;
@@ -60,9 +61,15 @@ export class HttpTransport implements Transport {
   readonly #urls: URL[];
   readonly #headers: Record<string, string>;
   readonly #retryMs: number;
+  readonly #findsToken: boolean;
   #current = 0;
 
-  constructor({ url = "http://127.0.0.1:7118", token, retrySeconds = 30 }: HttpOptions) {
+  /** With `findsToken` and without a token, it sends the user's token to that user's engines. */
+  constructor(
+    { url = "http://127.0.0.1:7118", token, retrySeconds = 30 }: HttpOptions,
+    findsToken = false,
+  ) {
+    this.#findsToken = findsToken && !token;
     const urls = typeof url === "string" ? [url] : url;
     if (urls.length === 0 || !urls.every((one) => /^https?:\/\//i.test(one) && URL.canParse(one))) {
       throw new ConfigError("url must be an address such as http://127.0.0.1:7118");
@@ -167,7 +174,18 @@ export class HttpTransport implements Transport {
         socket.on("timeout", onTimeout);
         sent.once("close", () => socket.off("timeout", onTimeout));
       });
-      sent.on("error", reject).end(body === undefined ? undefined : JSON.stringify(body));
+      const text = body === undefined ? undefined : JSON.stringify(body);
+      sent.on("error", reject);
+      if (!this.#findsToken) return void sent.end(text);
+      sent.once("socket", (socket) => {
+        const send = () => {
+          const token = userTokenFor(socket);
+          if (token) sent.setHeader("authorization", `Bearer ${token}`);
+          sent.end(text);
+        };
+        if (socket.connecting) socket.once("connect", send);
+        else send();
+      });
     });
   }
 }

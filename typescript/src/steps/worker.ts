@@ -145,7 +145,7 @@ export class StepWorker {
     this.#steps = stepsByName(steps);
     this.#options = options;
     this.#threads = new ThreadPool(options.threads, TRACEBACK_BYTES_MAX);
-    this.#transport = new HttpTransport({ ...options, retrySeconds: 1 });
+    this.#transport = new HttpTransport({ ...options, retrySeconds: 1 }, true);
     const release = options.handleSignals === false ? undefined : drainOnSignal(() => this.close());
     this.stopped = this.#serve(slots).finally(release);
   }
