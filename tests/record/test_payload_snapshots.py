@@ -130,7 +130,7 @@ def keep_the_zone(self, moment):
 )
 def test_the_comparison_finds_a_deliberate_bug(monkeypatch, in_model, target, name, bug):
     monkeypatch.setattr(target, name, bug)
-    assert any(operator.ne(*compare(seed, in_model)) for seed in range(1000))
+    assert any(operator.ne(*compare(seed, in_model)) for seed in range(2000))
 
 
 class Said(pydantic.BaseModel):

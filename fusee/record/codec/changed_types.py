@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import lru_cache
+from operator import eq
 from types import UnionType
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Union, get_args, get_origin
 
@@ -18,6 +19,7 @@ import msgspec
 from fusee.record.codec import hints
 from fusee.record.codec.converters import converter_for
 from fusee.record.codec.exact import KEY, split_details
+from fusee.record.codec.layouts import has_moved, stored_names
 from fusee.record.codec.plan import PlanError, class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.schema import plan_of
@@ -49,6 +51,8 @@ class _Place(NamedTuple):
     in_model: bool = False
     by_name: bool = False
     is_patched: bool = False
+    names: tuple[str, ...] = ()
+    """Those of the fields of this array, if they were stored."""
 
 
 class Adaptation:
@@ -71,7 +75,9 @@ class Adaptation:
             return raw
         plain, details = split_details(raw)
         if details is not None:
-            place = _Place(place.in_model, "form" in details, "fields" in details)
+            place = _Place(
+                place.in_model, "form" in details, "fields" in details, tuple(stored_names(raw))
+            )
             return {KEY: ["exact", self._adapt(hint, plain, place), details]}
         if class_of(raw) is dict and KEY in raw:
             return raw if place.in_model else _without_tag(hint, raw)
@@ -82,7 +88,7 @@ class Adaptation:
             return raw
         if fields := stored_fields(hint):
             return self._instance(cls, fields, raw, place)
-        return self._container(cls, get_args(hint), raw, place)
+        return self._container(cls, get_args(hint), raw, place._replace(names=()))
 
     def _container(self, cls: Any, args: tuple[Any, ...], raw: Any, place: _Place) -> Any:
         if not args or not issubclass(cls, Mapping if class_of(raw) is dict else Iterable):
@@ -158,6 +164,11 @@ class Adaptation:
     def _by_position(
         self, cls: Any, fields: tuple[StoredField, ...], items: list[Any], place: _Place
     ) -> list[Any]:
+        stored, place = place.names, place._replace(names=())
+        today = {field.name: field.annotation for field in fields}
+        is_same_start = all(map(eq, stored, today))
+        if stored and (is_same_start or has_moved(stored, [*today])):  # The reader needs no help.
+            return self._items((today.get(name, Any) for name in stored), items, place)
         if len(items) != len(fields):
             text = (
                 f"{cls.__qualname__} has {len(fields)} fields, but {len(items)} were stored by"

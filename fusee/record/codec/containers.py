@@ -16,13 +16,22 @@ import msgspec
 from fusee.record.codec.equivalents import is_converting
 from fusee.record.codec.exact import (
     KEY,
+    MEMBERS,
     plain_tree,
     split_details,
     with_details,
     writes_exactly,
     writes_ordinary_values,
 )
-from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, describe
+from fusee.record.codec.layouts import (
+    by_stored_name,
+    has_moved,
+    named,
+    stored_member,
+    stored_names,
+    with_names,
+)
+from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, class_of, describe
 from fusee.record.codec.scalars import (
     NUMBER,
     Choice,
@@ -137,7 +146,7 @@ class SetPlan(_ItemsPlan):
 class TuplePlan(Plan):
     """A tuple of fixed length, or a NamedTuple, whose missing last items take their defaults."""
 
-    __slots__ = ("base", "defaults", "items", "names")
+    __slots__ = ("base", "defaults", "items", "names", "stored_names")
 
     def __init__(
         self,
@@ -149,6 +158,8 @@ class TuplePlan(Plan):
         super().__init__(label, ARRAY)
         self.base = base
         self.names = names
+        self.stored_names = ""
+        """The detail that names the fields, if the class needs it (PV-10)."""
         self.defaults = defaults
         self.items: tuple[Plan, ...] = ()
 
@@ -175,10 +186,25 @@ class TuplePlan(Plan):
                 out.append(item if type(item) in plan.plain else plan.lower(item))
             except PlanError as error:
                 raise error.at(self._step(len(out))) from None
-        return value if all(map(is_, out, value)) else out
+        return with_names(value if all(map(is_, out, value)) else out, self.stored_names)
+
+    def _lift_by_name(self, stored: list[str], items: list[Any]) -> Any:
+        members = by_stored_name(self.label, stored, self.names, items)
+        values: dict[str, Any] = dict(self.base._field_defaults)
+        for name, plan in zip(self.names, self.items, strict=True):
+            if name in members:
+                try:
+                    values[name] = plan.lift(members[name])
+                except PlanError as error:
+                    raise error.at(f".{name}") from None
+            elif name not in values:
+                raise PlanError(f"{self.label} lacks the required field {name!r}")
+        return self.base._make(values[name] for name in self.names)
 
     def lift(self, raw: Any) -> Any:
         items = as_array(raw, self.label)
+        if items is not raw and has_moved(stored := stored_names(raw), self.names):
+            return self._lift_by_name(stored, items)
         least = len(self.items) - len(self.defaults)
         # NamedTuples may have grown or shrunk at the end; plain tuples must match.
         if len(items) < least or not (self.names or len(items) == least):
@@ -280,6 +306,9 @@ class DictPlan(Plan):
         out = dict(zip(keys, values, strict=True))
         if len(out) < len(members):
             raise PlanError(_EQUAL_KEYS)
+        is_numbered = isinstance(self.key, (Choice, EnumScalar)) and self.key.is_numbered
+        if is_numbered and any(names := [stored_member(self.key.lower(k))[1] for k in members]):
+            return with_details(out, {MEMBERS: names})
         # A user's dict that looks like a tag is wrapped in one, which the reader takes off.
         return out if split_details(out)[1] is None else with_details(out, {})
 
@@ -289,7 +318,7 @@ class DictPlan(Plan):
                 raise self.key.mismatch(key)  # Such a key keeps its type.
             if self.key_type is None and type(key) is int and is_converting.get():
                 return str(key)
-            lowered = self.key.lower(key)
+            lowered = stored_member(self.key.lower(key))[0]
         except PlanError as error:
             error.text = (
                 f"the key {key!r:.80} does not fit {self.label}; annotate the keys' type, "
@@ -320,7 +349,7 @@ class DictPlan(Plan):
     def lift(self, raw: Any) -> Any:
         members = as_object(raw, self.label)
         out: dict[Any, Any] = {}
-        keys = self._lift_keys(members)
+        keys = self._lift_keys(members, (split_details(raw)[1] or {}).get(MEMBERS))
         if members is not raw and self.untyped_keys is not None:
             keys = lift_keys(self.untyped_keys, raw)
         for key, item in zip(keys, members.values(), strict=False):
@@ -330,11 +359,18 @@ class DictPlan(Plan):
                 raise error.at(f"[{key!r:.80}]") from None
         return out
 
-    def _lift_keys(self, members: dict[str, Any]) -> Iterable[Any]:
+    def _lift_keys(self, members: dict[str, Any], names: Any) -> Iterable[Any]:
         if self.key_type is None:
             return members
         if isinstance(self.key, (Choice, EnumScalar)):
-            return map(self._lift_choice, members)
+            if names is None or not self.key.is_numbered:
+                return map(self._lift_choice, members)
+            if class_of(names) is not list or len(names) != len(members):
+                raise PlanError("the stored keys of a dict do not match its items")
+            return (
+                self._lift_choice(text) if name is None else self.key.lift(named(text, name))
+                for text, name in zip(members, names, strict=True)
+            )
         wanted = dict[self.key_type, None]  # type: ignore[name-defined]
         keys: Iterable[Any]
         try:

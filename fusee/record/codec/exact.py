@@ -29,6 +29,8 @@ WHOLE = "whole"
 """The detail of an instance with a hook whose record holds all of its state."""
 WHOLE_MARK = b'"whole":true}]}'
 """Every payload that holds that detail contains these bytes, because it is written last."""
+MEMBER, MEMBERS, NAMES = LAYOUT_KEYS = "member", "members", "names"
+"""The details that name what the JSON has only as a number or a position (see `layouts`)."""
 SMALL_PATCH_BYTES = 1024
 """Up to this size, the patch of a model replaces a container instead of correcting its items."""
 _DOLLAR = ord("$")
@@ -140,6 +142,45 @@ def _unmarked(raw: Any) -> Any:
     return raw
 
 
+def without_layouts(payload: bytes) -> bytes:
+    """Return a payload without the details `LAYOUT_KEYS`. One that has none stays unchanged."""
+    if EXACT_MARK not in payload or not (b'"member' in payload or b'"names"' in payload):
+        return payload
+    try:
+        raw = parse_with_digits(payload)
+        bare = _without_layouts(raw)
+        return payload if bare == raw else msgspec.json.encode(bare)
+    except ValueError, RecursionError, AttributeError:
+        return payload
+
+
+def _without_layouts(raw: Any) -> Any:
+    plain, details = split_details(raw)
+    if type(plain) is list:
+        plain = [_without_layouts(item) for item in cast("list[Any]", plain)]
+    elif type(plain) is dict:
+        plain = {key: _without_layouts(item) for key, item in cast("Details", plain).items()}
+    if details is None:
+        return plain
+    kept = other_details(details)
+    is_needless = details and not kept and split_details(plain)[1] is None
+    return plain if is_needless else {KEY: ["exact", plain, kept]}
+
+
+def other_details(details: Details) -> Details:
+    """Return details, which may be the patch of a model, without `LAYOUT_KEYS`."""
+    kept: Details = {}
+    for key, part in details.items():
+        if key in ("fields", "items"):
+            inner = {name: rest for name, one in part.items() if (rest := other_details(one))}
+            kept |= {key: inner} if inner else {}
+        elif key == "extra":
+            kept |= {key: rest} if (rest := other_details(part)) else {}
+        elif key not in LAYOUT_KEYS:
+            kept[key] = _without_layouts(part)
+    return kept
+
+
 def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """Return whether a repeated start or signal carries the value that its run has recorded.
 
@@ -148,6 +189,10 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """
     if type(recorded) is Unreadable:
         return True
+    if recorded != given:  # An earlier level, or a sender of plain JSON, has stored no layouts.
+        bare = without_layouts(recorded), without_layouts(given)
+        if (bare[0] is recorded) != (bare[1] is given):
+            recorded, given = bare
     if run_level < FormatLevel.WHOLE_INSTANCES:
         recorded, given = without_whole_marks(recorded), without_whole_marks(given)
     if (

@@ -16,6 +16,8 @@ A patch is a JSON object. Each key is optional:
     private  replacements of the attributes that are not fields, by name
     extra    a patch of a model's extra fields
     set      the names in `model_fields_set`, if they differ
+
+`model_layouts` lists the further keys for enums and named tuples.
 """
 
 from __future__ import annotations
@@ -32,8 +34,15 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.format_levels import FormatLevel, write_level
-from fusee.record.codec import hints
-from fusee.record.codec.exact import SMALL_PATCH_BYTES, without_ordinary_values
+from fusee.record.codec import hints, model_layouts
+from fusee.record.codec.exact import (
+    MEMBER,
+    MEMBERS,
+    NAMES,
+    SMALL_PATCH_BYTES,
+    other_details,
+    without_ordinary_values,
+)
 from fusee.record.codec.extra_attributes import (
     extra_attributes,
     is_equal,
@@ -83,20 +92,26 @@ class Patcher:
         if cls is deque and original.maxlen != copy.maxlen:
             return replacement(original)
         if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
-            return self._diff_items(range(len(copy)), original, copy)
+            items = self._diff_items(range(len(copy)), original, copy)
+            return items | model_layouts.names_patch(original)
         if issubclass(cls, dict) and len(original) == len(copy):
-            if not any(map(self.diff, original, copy)):
-                return self._diff_items(original, original.values(), copy.values())
+            if not any(map(self._differ, original, copy)):
+                items = self._diff_items(original, original.values(), copy.values())
+                return items | model_layouts.members_patch(original)
             if cls is dict and _is_large(copy):
                 items = self._diff_items(original, original.values(), copy.values())
                 return items | {"keys": EXACT_ANY.lower(list(original))}
         elif issubclass(cls, (set, frozenset)) and original == copy:
             equals = {item: item for item in copy}
-            if not any(self.diff(item, equals[item]) for item in original):
-                return {}
+            if not any(self._differ(item, equals[item]) for item in original):
+                return model_layouts.members_patch(original)
         elif _is_same_leaf(original, copy):
-            return {}
+            return model_layouts.member_patch(original)
         return replacement(original)
+
+    def _differ(self, original: Any, copy: Any) -> bool:
+        patch = self.diff(original, copy)
+        return bool(patch and other_details(patch))
 
     def _diff_items(self, keys: Iterable[Any], originals: Any, copies: Any) -> Patch:
         items: Patch = {}
@@ -140,12 +155,16 @@ class Patcher:
 
     def _diff_fields(self, original: Any, copy: Any, names: Iterable[str]) -> Patch:
         patches: Patch = {}
+        keeps_numbers = _uses_enum_values(class_of(original))
         for name in names:
             value = field_value(original, name)
             try:
                 patch = self.diff(value, _get(copy, name))
             except PlanError as error:
                 patch = self._diff_refused(copy, name, value, error)
+            if keeps_numbers:
+                hint = hints.attribute_hint(class_of(original), name)
+                patch = model_layouts.numbers_patch(hint, value) | patch
             if patch:
                 patches[name] = patch
         return patches
@@ -211,8 +230,10 @@ class Patcher:
             return ANY.lift(patch["value"])
         if "tuple" in patch or "keys" in patch:
             return _reshaped(self._apply_items(copy, patch.get("items", {})), patch)
-        if "items" in patch:
-            return self._apply_items(copy, patch["items"])
+        if MEMBER in patch:
+            return model_layouts.apply_member(copy, patch[MEMBER])
+        if "items" in patch or NAMES in patch or MEMBERS in patch:
+            return self._apply_container(copy, patch)
         cls: Any = type(copy)  # pyright: ignore[reportUnknownVariableType]
         is_model, names = field_names(cls)
         if "fields" in patch:
@@ -234,11 +255,25 @@ class Patcher:
             self._apply_private(cls, _private(copy), patch["private"])
         return copy
 
+    def _apply_container(self, copy: Any, patch: Patch) -> Any:
+        # The patches of the items have the stored positions, so the fields move last.
+        copy = self._apply_items(copy, patch["items"]) if "items" in patch else copy
+        if NAMES in patch:
+            return model_layouts.apply_names(copy, patch[NAMES])
+        return model_layouts.apply_members(copy, patch[MEMBERS]) if MEMBERS in patch else copy
+
     def _apply_named(self, cls: type, name: str, copy: Any, patch: Patch) -> Any:
         try:
             if "typed" in patch:
-                return self._plan_of(hints.attribute_hint(cls, name)).lift(patch["typed"])
-            return self.apply(copy, patch)
+                value = self._plan_of(hints.attribute_hint(cls, name)).lift(patch["typed"])
+            else:
+                value = self.apply(copy, patch)
+            if MEMBER in patch and value is not copy:
+                model_layouts.check_literal(hints.attribute_hint(cls, name), value)
+            if MEMBERS in patch and _uses_enum_values(cls):
+                hint = hints.attribute_hint(cls, name)
+                return model_layouts.apply_numbers(hint, value, patch[MEMBERS])
+            return value
         except PlanError as error:
             raise error.at(f".{name}") from None
 
@@ -280,6 +315,11 @@ def field_value(instance: Any, name: str) -> Any:
             f"the field has no value ({type(exc).__name__}); set it, or refresh the row before "
             "its session closes"
         ).at(f".{name}") from exc
+
+
+def _uses_enum_values(cls: Any) -> bool:
+    config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", None)
+    return bool(config and config.get("use_enum_values"))
 
 
 def _is_large(data: Any) -> bool:

@@ -24,7 +24,9 @@ from uuid import UUID
 import msgspec
 
 from fusee.record.codec import native
+from fusee.record.codec.layouts import is_numbered
 from fusee.record.codec.losses import slots_of
+from fusee.record.codec.model_layouts import member_patch
 from fusee.record.codec.model_patches import Patch, replacement
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import is_detached, write
@@ -211,8 +213,11 @@ class _Builder:
         require(copies == choices and {*map(type, copies)} == {cls})
         name = self.source.name
         is_listed = "True" if node["type"] == "enum" else f"item in {name({*choices})}"
+        test = f"type(item) is {name(cls)} and {is_listed}"
+        if any(map(is_numbered, choices)):
+            return _Part(f"((item, {name(member_patch)}(item)) if {test} else give_up())", cls)
         leaf = native.leaf(cls, None if node["type"] == "enum" else {*choices})
-        return _immutable(f"type(item) is {name(cls)} and {is_listed}", cls, leaf)
+        return _immutable(test, cls, leaf)
 
     def _datetime(self, node: _Node, config: _Node) -> _Part:
         require(node.get("tz_constraint") in (None, "aware"))

@@ -26,6 +26,7 @@ from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
 from fusee.record.codec.exact import WHOLE, split_details, with_details, writes_exactly
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
+from fusee.record.codec.layouts import by_stored_name, has_moved, names_of, stored_names, with_names
 from fusee.record.codec.losses import report_attributes, slot_values, slots_of
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
@@ -297,7 +298,7 @@ class ObjectPlan(Plan):
 class StructPlan(ObjectPlan):
     """A msgspec Struct, which is written according to its own config."""
 
-    __slots__ = ("config", "omits")
+    __slots__ = ("config", "omits", "stored_names")
 
     def __init__(self, label: str, cls: Any) -> None:
         super().__init__(label, cls)
@@ -305,11 +306,13 @@ class StructPlan(ObjectPlan):
         if self.config.array_like:
             self.kinds = ARRAY
         self.omits = self.config.omit_defaults and not self.config.array_like
+        self.stored_names = names_of(cls, cls.__struct_fields__) if self.config.array_like else ""
+        """The detail that names the fields, if the class needs it (PV-10)."""
 
     def lower(self, value: Any) -> Any:
         lowered = super().lower(value)
         if not self.omits:
-            return lowered
+            return with_names(lowered, self.stored_names)
         # Write the defaults too, because the code that reads the value may have other ones.
         config = self.config
         tag = {} if config.tag is None else {config.tag_field: config.tag}
@@ -332,7 +335,10 @@ class StructPlan(ObjectPlan):
                 if items[:1] != [tag]:
                     raise TypeMismatch(f"expected {self.label} with tag {tag!r}")
                 items = items[1:]
-            raw = dict(zip((f.key for f in self.fields), items, strict=False))
+            members = dict(zip(self.names, items, strict=False))
+            if has_moved(stored := stored_names(raw), self.names):
+                members = by_stored_name(self.label, stored, self.names, items)
+            raw = {f.key: members[f.name] for f in self.fields if f.name in members}
         elif tag is not None and as_object(raw, self.label).get(tag_field, tag) != tag:
             raise TypeMismatch(f"expected {self.label} with tag {tag!r}")
         return super()._lift_fields(raw)

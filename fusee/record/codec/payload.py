@@ -30,6 +30,7 @@ from fusee.record.codec.exact import (
     WHOLE_MARK,
     may_have_tag,
     plain_payload,
+    without_layouts,
     without_whole_marks,
     writes_exactly,
 )
@@ -38,7 +39,7 @@ from fusee.record.codec.losses import clear_loss_caches
 from fusee.record.codec.objects import ObjectPlan, failed_hooks
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
-from fusee.record.codec.scalars import SCALAR_PLANS, may_have_non_finite, write
+from fusee.record.codec.scalars import SCALAR_PLANS, Choice, EnumScalar, may_have_non_finite, write
 from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
@@ -384,8 +385,10 @@ def _is_untyped_object(data: bytes) -> bool:
 
 
 def _has_fields(plan: Plan) -> bool:
+    """Return whether plain JSON for this plan may lack a part of the value, or of its meaning."""
     is_named_tuple = isinstance(plan, TuplePlan) and plan.base is not tuple
-    return is_named_tuple or isinstance(plan, (ObjectPlan, PydanticPlan))
+    has_names = isinstance(plan, (EnumScalar, Choice)) and plan.is_numbered
+    return is_named_tuple or has_names or isinstance(plan, (ObjectPlan, PydanticPlan))
 
 
 def _has_only_validators(plan: Plan) -> bool:
@@ -514,6 +517,8 @@ def large_payload(what: str, size: int) -> str:
 def within_limit(data: bytes, limit: int, where: str) -> bytes:
     """Return an oversized payload without its optional marks, or raise `PayloadTooLarge`."""
     data = without_whole_marks(data)
+    if len(data) > limit:
+        data = without_layouts(data)
     if len(data) > limit:
         raise too_large(len(data), limit, where)
     return data

@@ -34,6 +34,7 @@ from fusee.record.codec.exact import (
     writes_exactly,
     writes_ordinary_values,
 )
+from fusee.record.codec.layouts import is_numbered, member_named, stored_member, with_member
 from fusee.record.codec.losses import report_subclass
 from fusee.record.codec.plan import (
     NOTHING,
@@ -363,11 +364,12 @@ def is_detached(value: Any) -> bool:
 class Choice(Plan):
     """A `Literal`. `written` holds each choice as JSON, which for an enum member is its value."""
 
-    __slots__ = ("values", "written")
+    __slots__ = ("is_numbered", "values", "written")
 
     def __init__(self, values: tuple[Any, ...]) -> None:
         label = f"Literal[{', '.join(map(repr, values))}]"
         self.values = values
+        self.is_numbered = any(map(is_numbered, values))
         self.written = tuple(v.value if isinstance(v, Enum) else v for v in values)
         if not all(type(value) in (str, int, bool, type(None)) for value in self.written):
             raise PlanError(f"{label} may hold only str, int, bool, None and enum members of those")
@@ -381,12 +383,18 @@ class Choice(Plan):
 
     def lower(self, value: Any) -> Any:
         if self.accepts(value):
-            return value._value_ if is_detached(value) else value
+            return with_member(value._value_ if is_detached(value) else value, value)
         if type(value) in (str, int, bool):
             raise PlanError(f"expected {self.label}, got {value!r:.80}")
         return self.lower(self.converted(value))
 
     def lift(self, raw: Any) -> Any:
+        raw, name = stored_member(raw)
+        if name is not None and self.is_numbered:
+            for value in filter(is_numbered, self.values):
+                if type(value).__members__.get(name) is value or value._name_ == name:
+                    return value
+            raise PlanError(f"expected {self.label}, got the member {name:.80}")
         for value, written in zip(self.values, self.written, strict=True):
             if type(raw) is type(written) and raw == written:
                 return value
@@ -396,11 +404,12 @@ class Choice(Plan):
 class EnumScalar(Plan):
     """An Enum whose values are all text or all ints, which msgspec reads by itself."""
 
-    __slots__ = ("base",)
+    __slots__ = ("base", "is_numbered")
 
     def __init__(self, base: type[Enum]) -> None:
+        self.is_numbered = any(map(is_numbered, base))
         kind = "str" if all(type(m.value) is str for m in base) else "int"
-        plain = NOTHING if any(map(is_detached, base)) else frozenset((base,))
+        plain = NOTHING if self.is_numbered or any(map(is_detached, base)) else frozenset((base,))
         super().__init__(base.__qualname__, frozenset((kind,)), plain)
         self.base = base
 
@@ -410,9 +419,12 @@ class EnumScalar(Plan):
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
             value = self.converted(value)
-        return value._value_ if is_detached(value) else value
+        return with_member(value._value_ if is_detached(value) else value, value)
 
     def lift(self, raw: Any) -> Any:
+        raw, name = stored_member(raw)
+        if name is not None:
+            return member_named(self.base, name)
         if kind_of(raw) not in self.kinds:
             raise PlanError(f"{raw!r:.80} is not a value of enum {self.label}")
         try:

@@ -24,6 +24,13 @@ from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, 
 from fusee.record.codec import hints
 from fusee.record.codec.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
 from fusee.record.codec.converters import Converter, converter_for, plain_class
+from fusee.record.codec.layouts import (
+    is_numbered,
+    member_named,
+    names_of,
+    stored_member,
+    with_member,
+)
 from fusee.record.codec.model_patches import Patcher, field_names
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import (
@@ -373,6 +380,7 @@ def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, state: _BuildState)
     else:
         plan.items = tuple(plans)
         plan.names = tuple(f.name for f in fields)
+        plan.stored_names = names_of(plan.base, plan.names)
         plan.defaults = tuple(f.default for f in fields if not f.required)
 
 
@@ -483,11 +491,12 @@ class MixedEnum(EnumScalar):
 
     def __init__(self, label: str, base: type[Enum]) -> None:
         self.base = base
+        self.is_numbered = any(map(is_numbered, base))
         self.by_value: dict[bytes, Enum] = {}
         kinds: set[str] = set()
         for member in base:
             try:
-                lowered = self.lower(member)
+                lowered = self._value_of(member)
             except PlanError as error:
                 raise PlanError(f"enum {label} cannot be stored: {error}") from None
             kinds.add(kind_of(lowered))
@@ -497,10 +506,17 @@ class MixedEnum(EnumScalar):
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
             raise self.mismatch(value)
+        return with_member(self._value_of(value), value)
+
+    @staticmethod
+    def _value_of(value: Enum) -> Any:
         # The JSON only identifies the member, so it is the same at every format level.
         return call_at_level(INITIAL_LEVEL, ANY.lower, value.value)
 
     def lift(self, raw: Any) -> Any:
+        raw, name = stored_member(raw)
+        if name is not None:
+            return member_named(self.base, name)
         try:
             return self.by_value[write(raw)]
         except KeyError:

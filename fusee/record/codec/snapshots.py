@@ -222,6 +222,7 @@ class _Builder:
         if isinstance(plan, AnyPlan):
             return "(item if type(item) is str else copy_json(item, depth))"
         if isinstance(plan, (Scalar, EnumScalar)):
+            require(not (isinstance(plan, EnumScalar) and plan.is_numbered))
             reread = f"{name(_reread)}({name(plan)}, item)"
             is_utc = f"type(item) is {name(datetime)} and item.tzinfo is {name(UTC)}"
             return (
@@ -243,7 +244,7 @@ class _Builder:
         if isinstance(plan, FloatScalar):
             return IS_FLOAT
         if isinstance(plan, Choice):
-            require(not any(map(is_detached, plan.values)))
+            require(not (plan.is_numbered or any(map(is_detached, plan.values))))
             classes = self.source.name(set(map(class_of, plan.values)))
             choices = self.source.name({(class_of(choice), choice) for choice in plan.values})
             return f"type(item) in {classes} and (type(item), item) in {choices}"
@@ -275,7 +276,7 @@ class _Builder:
             values = f"[{self.copy(plan.value)} for item in value.values()]"
             return dict, [f"return dict(zip({keys}, {values}))"]
         if isinstance(plan, TuplePlan):
-            require(not plan.base.__dictoffset__)
+            require(not (plan.base.__dictoffset__ or plan.stored_names))
             body = [unless(f"len(value) == {len(plan.items)}"), "copy = [*value]"]
             for index, inner in enumerate(plan.items):
                 body += [f"item = value[{index}]", f"copy[{index}] = {self.copy(inner)}"]
@@ -314,7 +315,7 @@ class _Builder:
         declared = [getattr_static(plan.cls, field, None) for field in plan.names]
         read, store = "value.{0}", f"{name(object.__setattr__)}(copy, {{0!r}}, {{1}})"
         if isinstance(plan, StructPlan):
-            require(not plan.omits and plan.attributes is None)
+            require(not (plan.omits or plan.stored_names) and plan.attributes is None)
             body, store = ["fields = {}"], "fields[{0!r}] = {1}"
         elif plan.attributes is None:
             require(all(map(ismemberdescriptor, declared)))

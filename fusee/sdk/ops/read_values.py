@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadError
 from fusee.base.format_levels import FormatLevel
+from fusee.record.codec.exact import without_layouts
 from fusee.record.kinds import ValueRead
 
 if TYPE_CHECKING:
@@ -25,7 +26,10 @@ def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, val
         return
     # If the value cannot be stored, or would change when it is read again, a replay reads `sent`.
     with suppress(PayloadError):
-        if (data := codec.encode(value)) != sent and codec.encode(codec.decode(data)) == data:
+        data = codec.encode(value)
+        # The result of an older run's step may have names that the run itself does not write.
+        is_new = data != sent and data != without_layouts(sent)
+        if is_new and codec.encode(codec.decode(data)) == data:
             machine.out.append(ValueRead(position, data, machine.now_us))
 
 
