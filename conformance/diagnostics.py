@@ -32,7 +32,6 @@ _YEAR_NS = 365 * 86_400 * 10**9
 _SETTINGS = (
     f"journal_operations = {OPERATIONS_MAX_MIN}",
     "check_inputs = false",
-    'diagnostics.changed-fields = "error"',  # As information, it would not be logged.
 )
 _START: Json = {"call": "start", "input": 1}
 _WAIT: Json = {"do": "wait", "signal": "go"}
@@ -110,9 +109,9 @@ CASES = (
     ),
     Case("changed-by-deploy", [_step(1), _WAIT], [_START, *_deploy([_step(2), _WAIT])]),
     Case(
-        "changed-fields",
-        [_step({"a": 1}), _WAIT],
-        [_START, *_deploy([_step({"a": 1, "b": 0}), _WAIT])],
+        "changed-loop",
+        [_step({"page": 0, "size": 2}), _WAIT],
+        [_START, *_deploy([_step({"page": 0, "size": 4}), _WAIT, _step({"page": 1, "size": 4})])],
     ),
     Case(
         "moved-input",

@@ -9,8 +9,8 @@ after it has recorded both, and passes "v2" at every position of its next replay
 A move between finished calls with equal outcomes is only a *reordering*: the code gets the same
 results, and every call has been made once.
 
-What a difference means depends on who has recorded the call. Another build may differ on purpose,
-but the same build must repeat itself (J-14).
+A deploy or the configuration may change an input on purpose (J-14). But then a second replay passes
+the same input as the first, whereas a clock or a random value gives it yet another (J-28).
 """
 
 from __future__ import annotations
@@ -20,14 +20,17 @@ from enum import IntEnum
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+import msgspec
+
 from fusee.base.checksum import hash128
+from fusee.journal.changed_loops import ChangedLoops
 from fusee.journal.history import build_at
 from fusee.record.codec.changed_fields import differ_only_in_defaults
 from fusee.record.codec.exact import differ_only_in_order
 from fusee.record.kinds import OpKind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
     from fusee.journal.history import History
     from fusee.record.codec.signature import CallSignature
@@ -84,6 +87,8 @@ class Change(NamedTuple):
     callee: Callee
     position: int
     recorder: Recorder
+    digest: bytes
+    """That of the input which the code has passed."""
     has_only_defaults: bool = False
     """Another build has only added or removed fields with defaults."""
 
@@ -119,7 +124,7 @@ class _Positions:
 class ChangedInputs:
     """The calls of one replay that passed another input than the recorded one.
 
-    It has at most five entries for each position, so the limit of a journal bounds it.
+    It has at most seven entries for each position, so the limit of a journal bounds it.
     """
 
     __slots__ = (
@@ -131,8 +136,10 @@ class ChangedInputs:
         "_other_version_at",
         "_outcomes",
         "_unclassified",
+        "loops",
         "move",
         "reordering",
+        "varying",
     )
 
     def __init__(self, history: History, build: str | None = None) -> None:
@@ -152,10 +159,26 @@ class ChangedInputs:
         """The first move between two recorded positions that is more than a reordering."""
         self.reordering: Move | None = None
         """The first of the reorderings that a deploy explains least."""
+        self.varying: Change | None = None
+        """The first change that an earlier replay has made otherwise."""
+        self.loops = ChangedLoops()
 
     def changes(self) -> Iterable[Change]:
         """Return the changes that the log should mention, in the order of their calls."""
         return self._changes.values()
+
+    def positions(self) -> Collection[int]:
+        """Return the positions of those changes."""
+        return self._changes.keys()
+
+    def digests(self) -> dict[int, bytes]:
+        """Return what the code has passed at those positions, for `compare` in the next replay."""
+        return {position: change.digest for position, change in self._changes.items()}
+
+    def compare(self, earlier: Mapping[int, bytes]) -> None:
+        """Set `varying` if an earlier replay has passed other inputs than this one."""
+        differing = (one for one in self.changes() if earlier.get(one.position) != one.digest)
+        self.varying = next(differing, None)
 
     def add(
         self, callee: Callee, position: int, recorded: bytes, passed: bytes, *, is_expected: bool
@@ -164,7 +187,8 @@ class ChangedInputs:
         if differ_only_in_order(recorded, passed):
             return  # Rust, for example, writes the keys of a hash map in a random order.
         if not is_expected:
-            change = self._changes[position] = Change(callee, position, self._recorder(position))
+            change = Change(callee, position, self._recorder(position), _digest(passed))
+            self._changes[position] = change
             if change.recorder.relation is Relation.OTHER:
                 self._unclassified.append((position, recorded, passed))
         if (recorded_at := self._only_recorded.take(callee, passed)) is not None:
@@ -202,7 +226,7 @@ class ChangedInputs:
                 self._changes[position] = change._replace(has_only_defaults=True)
 
     def end_replay(self) -> None:
-        """Release the recorded outcomes. Only `repetition` is called from now on."""
+        """Release the recorded outcomes. Only new calls are checked from now on."""
         self._outcomes.clear()
 
     def repetition(self, callee: Callee, position: int, passed: bytes) -> Move | None:
@@ -211,6 +235,14 @@ class ChangedInputs:
         if recorded_at is None:
             return None
         return Move(callee, recorded_at, position, self._recorder(recorded_at))
+
+
+def _digest(data: bytes) -> bytes:
+    """Return a digest that does not depend on the order of keys."""
+    try:
+        return hash128(msgspec.json.encode(msgspec.json.decode(data), order="sorted"))
+    except ValueError, RecursionError:
+        return hash128(data)
 
 
 def _relation(recorder: Recorder) -> Relation:

@@ -10,7 +10,9 @@ from fusee.journal.texts import MOVE_CAUSES, deploy_text, move_text, operation_t
 from fusee.record.kinds import OpKind
 
 if TYPE_CHECKING:
+    from fusee.base.diagnostics.entry import Line
     from fusee.journal.changed_inputs import Change, ChangedInputs, Move
+    from fusee.journal.texts import RunFacts
 
 _NONDETERMINISM = "a set, the clock, a random number or a global in workflow code"
 _CONFIGURATION = "configuration or a library that differs between the processes"
@@ -21,13 +23,41 @@ def input_findings(changed: ChangedInputs) -> list[Finding]:
     if changed.move is not None:
         text = f"{move_text(changed.move)}, so the code gets the result of another call"
         return [Finding("moved-input", f"{text}. {_causes(changed.move)}")]
+    if changed.varying is not None:
+        return [_of_varying(changed.varying)]
     groups: dict[object, list[Change]] = {}
     for change in changed.changes():
-        groups.setdefault(_group_of(change), []).append(change)
+        if not change.has_only_defaults:
+            groups.setdefault(_group_of(change), []).append(change)
     findings = [_of_changes(changes) for changes in groups.values()]
     if changed.reordering is not None:
         findings.insert(0, _of_reordering(changed.reordering))
-    return sorted(findings, key=lambda finding: (not finding.is_strict, -finding.level))
+    return sorted(findings, key=lambda finding: -finding.level)
+
+
+def input_information(changed: ChangedInputs, facts: RunFacts) -> tuple[Line, ...]:
+    """Return a line if a deploy has only added or removed fields with defaults in some inputs."""
+    first = next((change for change in changed.changes() if change.has_only_defaults), None)
+    if first is None:
+        return ()
+    text = (
+        f"run {facts.workflow_id}/{facts.ordinal}: fields with defaults were added to or removed"
+        f" from the input of {_call_text(first)}: {deploy_text(first.recorder)}"
+    )
+    return ((INFO, text),)
+
+
+def _call_text(change: Change) -> str:
+    return f"{operation_text(*change.callee)} at position {change.position}"
+
+
+def _of_varying(change: Change) -> Finding:
+    text = (
+        f"each replay passes {_call_text(change)} another input, so the code's later calls would"
+        f" not match the recorded ones. Look for {_NONDETERMINISM}, and take that value from the"
+        " context or a step"
+    )
+    return Finding("changed-input", text, "varies", is_strict=True)
 
 
 def _causes(move: Move) -> str:
@@ -52,7 +82,7 @@ def _of_reordering(move: Move) -> Finding:
     )
     if move.recorder.relation is Relation.OTHER:
         return Finding("reordered-calls", text, level=INFO, quota="deploy")
-    return Finding("reordered-calls", text, is_strict=move.recorder.relation is Relation.SAME)
+    return Finding("reordered-calls", text)
 
 
 def _group_of(change: Change) -> object:
@@ -61,25 +91,21 @@ def _group_of(change: Change) -> object:
     if recorder.relation is not Relation.OTHER:
         return recorder.relation
     name = name.partition(" to ")[0] if op is OpKind.SEND else name  # Receivers are many.
-    return f"{operation_text(op, name)} {recorder.build} {change.has_only_defaults}"
+    return f"{operation_text(op, name)} {recorder.build}"
 
 
 def _of_changes(changes: list[Change]) -> Finding:
-    first = changes[0]
-    recorder, call = first.recorder, f"{operation_text(*first.callee)} at position {first.position}"
+    first, recorder = changes[0], changes[0].recorder
     more = f" (the first of {len(changes):,} such calls)" if len(changes) > 1 else ""
     text = (
-        f"on replay, the code passes {call} another input than the recorded one{more}. The recorded"
-        " input and result count"
+        f"on replay, the code passes {_call_text(first)} another input than the recorded one{more}."
+        " The recorded input and result count"
     )
     if recorder.relation is Relation.UNKNOWN:
         advice = f"Unless a deploy has changed that input, look for {_NONDETERMINISM}"
         return Finding("changed-input", f"{text}. {advice}")
     if recorder.relation is Relation.SAME:
         advice = _same_build_text(recorder.build)
-        return Finding("changed-input", f"{text}. {advice}", recorder.build, is_strict=True)
+        return Finding("changed-input", f"{text}. {advice}", recorder.build)
     subject, deploy = _group_of(first), deploy_text(recorder)
-    if first.has_only_defaults:
-        text = f"fields with defaults were added to or removed from the input of {call}: {deploy}"
-        return Finding("changed-fields", text, subject, level=INFO)
     return Finding("changed-by-deploy", f"{text}. A deploy lies between the two: {deploy}", subject)

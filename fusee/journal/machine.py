@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 import msgspec
 
 from fusee.base.checksum import hash128
-from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.entry import Finding, Line
 from fusee.base.diagnostics.policy import DEFAULT_POLICY, DiagnosticHold
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, FuseeError
@@ -40,12 +40,13 @@ from fusee.journal.inputs import InputCache
 from fusee.journal.skipped_inputs import FullReplayNeeded, SkippedInputs
 from fusee.journal.texts import (
     CodeAction,
+    changed_loop_text,
     mismatch_at_call,
     mismatch_at_cancel,
     mismatch_at_rest,
     moved_input,
 )
-from fusee.journal.time_reads import TimeReads
+from fusee.journal.time_reads import SecondReplayNeeded, TimeReads
 from fusee.record.delta import Checksum, crc, encode_delta, make_result_delta
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
@@ -105,6 +106,7 @@ class Machine:
         "_operations_warn",
         "_time_reads",
         "_used_result",
+        "callers",
         "changed_inputs",
         "checks_inputs",
         "facts",
@@ -138,7 +140,7 @@ class Machine:
         """The sizes at which the next warning is due; after the last warning, the limits."""
         self._has_large_input = False
         self.policy = DEFAULT_POLICY
-        self.warnings: tuple[Finding, ...] = ()
+        self.warnings: tuple[Line, ...] = ()
         """Lines for the log. The engine emits them when the present turn is committed."""
         self.inputs: InputCache | None = None
         """Made for the first large input of a step."""
@@ -167,6 +169,8 @@ class Machine:
         self.mismatch: Mismatch | None = None
         self.locate: Callable[[], str] = str
         """Returns the source location of the current call: "file:line in function"."""
+        self.callers: Callable[[], object] = tuple
+        """Returns a hashable value that tells apart the calls of a helper at that location."""
 
     @property
     def replaying(self) -> bool:
@@ -242,6 +246,10 @@ class Machine:
                     return None
                 if whole != data and self._has_moved(op, name, target, whole, data):
                     return None
+            else:
+                whole = data
+            if self.changed_inputs is not None:
+                self._note_in_loop(op, name, target, whole, data)
             if position >= self._operations_warn or self.size_bytes >= self._bytes_warn:
                 self._pass_thresholds(position, self.size_bytes)
         self.position = position
@@ -271,6 +279,20 @@ class Machine:
             self.mismatch = moved_input(self.facts, changed.move, self.locate(), is_new=False)
         return self.mismatch is not None
 
+    def _note_in_loop(
+        self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes
+    ) -> None:
+        """Note a replayed call that has a changed input, or that may follow one in its loop."""
+        from fusee.journal.changed_inputs import callee_of  # A late import (LI-1).
+
+        changed, position = self.changed_inputs, self.next_position
+        assert changed is not None
+        callee, is_changed = callee_of(op, name, target), position in changed.positions()
+        is_judged = self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
+        if is_judged and (is_changed or changed.loops.has(callee)):
+            place = self.locate(), self.callers()
+            changed.loops.replayed(callee, place, position, recorded if is_changed else data, data)
+
     def _needs_full_replay(self, name: str, data: bytes) -> bool:
         """Set `mismatch` if only the skipped inputs can show whether this one has moved (J-16)."""
         if self.checks_inputs and self.skipped is not None and self.skipped.has(name, data):
@@ -278,15 +300,25 @@ class Machine:
         return self.mismatch is not None
 
     def _repeats_input(self, op: OpKind, name: str, target: str, data: bytes) -> bool:
-        """Set `mismatch` if a new call has a recorded input that the replay has left out (J-13)."""
+        """Set `mismatch` if a new call may repeat or skip work that the replay has changed.
+
+        It may have a recorded input that the replay has left out (J-13), or continue a loop whose
+        recorded calls did other work (J-29).
+        """
         from fusee.journal.changed_inputs import callee_of  # A late import (LI-1).
 
-        assert self.changed_inputs is not None
-        if not self.checks_inputs or (callee := callee_of(op, name, target)) is None:
+        changed = self.changed_inputs
+        assert changed is not None
+        if (callee := callee_of(op, name, target)) is None:
             return False
-        if (move := self.changed_inputs.repetition(callee, self.next_position, data)) is not None:
+        if self.checks_inputs and (move := changed.repetition(callee, self.next_position, data)):
             self.mismatch = moved_input(self.facts, move, self.locate(), is_new=True)
-        return move is not None
+        elif changed.move is None and changed.loops.has(callee):
+            place = self.locate(), self.callers()
+            if position := changed.loops.broken_at(callee, place, data, changed.positions()):
+                text = changed_loop_text(op, name, position, place[0])
+                self._warn("changed-loop", text, may_hold=self.checks_inputs)
+        return self.mismatch is not None
 
     def _compress(self, position: int, name: str, data: bytes, flags: int) -> bytes | None:
         """Return the delta to store for a large input of a step, None to store the input."""
@@ -343,10 +375,10 @@ class Machine:
         self._has_large_input |= len(data) >= STEP_INPUT_BYTES_WARN
         return data
 
-    def _warn(self, code: str, text: str) -> None:
+    def _warn(self, code: str, text: str, *, may_hold: bool = True) -> None:
         key = f"{self.facts.workflow_id}/{self.facts.ordinal}"
         finding = Finding(code, f"{key} {text}", run_key=key)
-        if self.policy.stops(code):
+        if may_hold and self.policy.stops(code):
             self.mismatch = self.mismatch or DiagnosticHold(finding)
         else:
             self.warnings += (finding,)
@@ -506,6 +538,22 @@ class Machine:
                 self.mismatch = mismatch_at_rest(self.facts, history, following.position, rest())
         if self._time_reads is not None and self._time_reads.check_turn is not None:
             self._time_reads.check_turn()
+        if upcoming is None and self.changed_inputs is not None and self.mismatch is None:
+            self._compare_replays(self.changed_inputs)
+
+    def _compare_replays(self, changed: ChangedInputs) -> None:
+        """Ask for a second replay if inputs have changed, or compare that with the first (J-28)."""
+        hints = self.time_reads.hints
+        if hints.inputs is not None:
+            changed.compare(hints.inputs)
+        elif (
+            self.checks_inputs
+            and self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
+            and changed.positions()
+            and self.policy.action("changed-input") != "ignore"
+        ):
+            hints = msgspec.structs.replace(hints, inputs=changed.digests())
+            self.mismatch = SecondReplayNeeded(hints)
 
     def unexpected(self, position: int) -> None:
         """Set `mismatch`: the journal has an outcome for an operation that the code cancelled."""
@@ -521,7 +569,10 @@ class Machine:
         assert not self.history.deliveries, "outcomes are still to be handed over"
         self.history = None
         if self.changed_inputs is not None:
+            from fusee.journal.input_findings import input_information  # A late import (LI-1).
+
             self.changed_inputs.end_replay()
+            self.warnings += input_information(self.changed_inputs, self.facts)
 
 
 def _next_threshold(used: int, limit: int) -> int:

@@ -190,6 +190,18 @@ def moved_input(facts: RunFacts, move: Move, source: str, *, is_new: bool) -> Mo
     )
 
 
+def changed_loop_text(op: OpKind, name: str, position: int, source: str) -> str:
+    """Describe a loop that goes on although its call at a position has done other work."""
+    return (
+        f"continues a loop{f' at {source}' if source else ''}, but the code now gives its"
+        f" {operation_text(op, name)} at position {position} another part of the work than the"
+        " recorded one, so the loop may skip or repeat items. The usual causes are a changed size"
+        " of a page, a changed list, and the order of a set. Deploy code that makes the recorded"
+        " calls. If the difference is harmless, use `fusee runs retry ID --accept-inputs`, or name"
+        " this build in the setting `accept_inputs_for`"
+    )
+
+
 def deploy_text(recorder: Recorder) -> str:
     """Name the other code that has recorded a call, and the code that replays it."""
     if recorder.build == recorder.current:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class TimeHints(msgspec.Struct, frozen=True):
-    """What an abandoned replay has found out about the reads of the code."""
+    """What an abandoned replay has found out about the code."""
 
     early_from: int = 0
     """From this position on, the code makes its calls in earlier turns than the recorded ones."""
@@ -30,10 +30,19 @@ class TimeHints(msgspec.Struct, frozen=True):
     """What the first reads of a host's program must return."""
     repeats: int = 0
     """How many replays have been abandoned because that program got other times."""
+    inputs: dict[int, bytes] | None = None
+    """The digests of the changed inputs that a complete replay with these hints has passed."""
 
 
 class OtherTimesNeeded(FullReplayNeeded):
     """The code has got a wrong time, so the engine replays the run again. This holds no run."""
+
+    def __init__(self, hints: TimeHints) -> None:
+        self.hints = hints
+
+
+class SecondReplayNeeded(FullReplayNeeded):
+    """Inputs have changed, and another replay must show whether they change each time (J-28)."""
 
     def __init__(self, hints: TimeHints) -> None:
         self.hints = hints

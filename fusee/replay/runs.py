@@ -241,8 +241,8 @@ class Replay:
             inputs, others = self._inputs_and_others()
             result.same += 1
             result.warnings += others
-            if texts := [one.text for one in inputs if one.code != "changed-fields"]:
-                result.changed_inputs[key] = texts[0]
+            if inputs:
+                result.changed_inputs[key] = inputs[0].text
         elif difference.reason == NO_CODE:
             result.without_code.append(key)
         elif difference.reason.startswith(KEY_MISSING):

@@ -45,7 +45,8 @@ LATE_MODULES = _modules("""
     engine.streams.tail engine.streams.turn_items engine.streams.writes engine.turns.journal_decoder
     executor.at_most_once executor.broker_link executor.database_slots executor.item_buffer
     executor.items executor.lag_admission executor.namespace executor.pools executor.process_pool
-    executor.worker io.host.cpus io.host.signals journal.changed_inputs journal.input_findings
+    executor.worker io.host.cpus io.host.signals journal.changed_inputs journal.changed_loops
+    journal.input_findings
     journal.pieces journal.prefix log.bracket node.memory_log record.codec.changed_fields
     record.codec.changed_types record.codec.json_schema record.codec.model_schemas
     record.codec.model_snapshots record.codec.schema_definitions record.failure.report record.items

@@ -76,7 +76,13 @@ from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
 from fusee.sdk.shared_waits import hold_for_refusals, refused_wait, shared_wait_site
-from fusee.sdk.source import call_site, definition_site, is_application_frame, wait_or_raise_site
+from fusee.sdk.source import (
+    call_places,
+    call_site,
+    definition_site,
+    is_application_frame,
+    wait_or_raise_site,
+)
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
 from fusee.sdk.unawaited_failures import UnawaitedFailures
@@ -235,7 +241,7 @@ class Activation:
         self.machine = machine
         self.format_level = machine.facts.format_level
         """The level at which the run was started."""
-        machine.locate = call_site
+        machine.locate, machine.callers = call_site, call_places
         self.ending: RunOutcome | None = None
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready

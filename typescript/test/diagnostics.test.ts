@@ -150,8 +150,9 @@ test("a replay takes the build and the action of a code", async (t) => {
   const different = async (build: string, options: EngineOptions) =>
     (await replay(exported, { ...options, workflows, settings: { build } })).different["a/1"];
   assert.equal(await different("v2", { strict: true }), undefined);
-  assert.match(String(await different("v1", { strict: true })), /changed-input/);
-  const diagnostics = { "changed-by-deploy": "error" } as const;
+  assert.equal(await different("v1", { strict: true }), undefined);
+  const diagnostics = { "changed-by-deploy": "error", "changed-input": "error" } as const;
+  assert.match(String(await different("v1", { diagnostics })), /changed-input/);
   assert.match(String(await different("v2", { diagnostics })), /changed-by-deploy/);
   const counts = [false, true].map(
     async (openOnly) => (await replay(exported, { workflows, openOnly })).same,

@@ -13,7 +13,6 @@ ENTRIES: tuple[Diagnostic, ...] = (
         "Nothing, if a deploy has reordered the calls. Otherwise give them a fixed order, for"
         " example with `sorted`, because a run that is halfway through them would be held.",
         stops="run",
-        strict_if="the same build has recorded the calls",
         is_of_replay=True,
         per="run",
         last_line="The log leaves out further such runs this hour; `fusee replay` lists all",

@@ -328,24 +328,25 @@ REPLAYS = (
         languages=ALL,
     ),
     Diagnostic(
-        "changed-fields",
-        "A deploy has only added or removed fields with defaults in the input of a recorded call."
-        " The line is information, and not a warning.",
-        "Nothing.",
+        "changed-loop",
+        "A loop goes on, but on replay its recorded calls get other items, or another size of a"
+        " page. It may skip or repeat work. The engine judges that from the inputs alone.",
+        "Keep the old value for open runs with a patch. If the change is harmless, accept it with"
+        " `fusee runs retry ID --accept-inputs` or the setting `accept_inputs_for`.",
         stops="run",
-        is_of_replay=True,
-        per="step and build",
+        is_strict=True,
+        per="run",
         languages=ALL,
     ),
     Diagnostic(
         "changed-input",
-        "On replay, the code passes another input to a call than the journal has. The same build"
-        " has recorded the call, or one of the two builds is unknown. The call keeps its recorded"
-        " input and outcome.",
-        "Take the value from a step or from the context, also if it is configuration. If a deploy"
-        " has changed the input on purpose, give each deploy its own `build`.",
+        "On replay, the code passes another input to a call than the journal has. Either a second"
+        " replay passes yet another, or no known deploy explains the change. The call keeps its"
+        " recorded input and outcome.",
+        "Take the value from a step or from the context. Nothing, if only the configuration has"
+        " changed, and the run may go on with the new value.",
         stops="run",
-        strict_if="the same build has recorded the call",
+        strict_if="a second replay passes yet another input",
         is_of_replay=True,
         per="run",
         last_line="The log leaves out further such runs this hour; `fusee replay` lists all",

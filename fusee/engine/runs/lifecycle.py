@@ -22,7 +22,7 @@ from fusee.journal.history import DamagedJournal
 from fusee.journal.machine import Mismatch, SlowTurn
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import MovedInput, woken_from_outside
-from fusee.journal.time_reads import OtherTimesNeeded
+from fusee.journal.time_reads import OtherTimesNeeded, SecondReplayNeeded
 from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
@@ -135,6 +135,10 @@ def hold_for_finding(core: Core, run: RunState, finding: Finding) -> None:
 
 def hold_for(core: Core, run: RunState, error: Mismatch) -> None:
     """Hold a run because of an error in its code or its journal, unless a replay must decide."""
+    if isinstance(error, SecondReplayNeeded):  # It must skip the same inputs as the first.
+        run.time_hints = error.hints
+        reload(core, run)
+        return
     if isinstance(error, FullReplayNeeded):
         run.skips_inputs = False
         run.time_hints = error.hints if isinstance(error, OtherTimesNeeded) else None

@@ -1,9 +1,9 @@
 """The default of the setting `build`: a digest of the application's own source, or of its archive.
 
-Two deploys must not get the same digest, because Fusee would then take their differences for
-nondeterminism. So the digest covers all source files of the application, whether they are imported
-yet or not. If they are too many to read at each start, or may not be what the process has imported,
-the build is unknown.
+Two deploys should not get the same digest, and all processes of one deploy must. So the digest
+covers all source files of the application, whether they are imported yet or not. If they are too
+many to read at each start, it covers those that the workflows import. If a file may not be what the
+process has imported, the build is unknown.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import MIB
+from fusee.io.host.imported_files import imported_files
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -41,6 +42,10 @@ class UnknownBuild(Exception):
     """No digest is both cheap and certain."""
 
 
+class _TooLarge(UnknownBuild):
+    """The code has too many files or bytes."""
+
+
 def source_build(functions: Iterable[Callable[..., Any]]) -> str | None:
     """Return the digest of the application that has these workflow functions, or None.
 
@@ -48,15 +53,20 @@ def source_build(functions: Iterable[Callable[..., Any]]) -> str | None:
     workflow, as a test of a deploy does.
     """
     packages: dict[str, set[str]] = {}
+    files: dict[str, set[str]] = {}
     chosen: list[bytes] = []
     try:
         for function in map(inspect.unwrap, functions):
             root, package = _place_of(function)
             packages.setdefault(root, set()).add(package)
+            files.setdefault(root, set()).add(function.__globals__["__file__"])
             chosen.append(f"{function.__qualname__}:{function.__code__.co_firstlineno}\n".encode())
     except UnknownBuild:
         return None
-    digests = [_digest_of(root, frozenset(names)) for root, names in packages.items()]
+    digests = [
+        _digest_of(root, frozenset(names), frozenset(files[root]))
+        for root, names in packages.items()
+    ]
     known = [digest for digest in digests if digest is not None]
     if not known or len(known) < len(digests):
         return None
@@ -80,8 +90,36 @@ def _place_of(function: Callable[..., Any]) -> tuple[str, str]:
 
 
 @cache
-def _digest_of(root: str, packages: frozenset[str]) -> bytes | None:
-    """Return the digest of an archive, or of the source in a directory. A process reads it once."""
+def _digest_of(root: str, packages: frozenset[str], files: frozenset[str]) -> bytes | None:
+    """Return the digest of an archive, or of the source in a directory. A process reads it once.
+
+    `files` are those that have the workflows.
+    """
+    try:
+        if (digest := _digest_of_all(root, packages)) is not None:
+            return digest
+        return _digest_of_imported(root, packages, files) if os.path.isdir(root) else None
+    except OSError, UnknownBuild:
+        return None
+
+
+def _digest_of_imported(root: str, packages: frozenset[str], files: frozenset[str]) -> bytes:
+    if not packages.isdisjoint(_NOT_APPLICATION):
+        raise UnknownBuild  # No deploy has the workflows that a test defines.
+    is_installed = os.path.basename(root) in _INSTALLED
+
+    def is_own(package: str) -> bool:
+        if is_installed:
+            return package in packages or f"{package}.py" in packages
+        return package not in _NOT_APPLICATION
+
+    first = [os.path.relpath(file, root) for file in files]
+    return digest_of_files(root, imported_files(root, first, is_own), sys.maxsize)
+
+
+@cache
+def _digest_of_all(root: str, packages: frozenset[str]) -> bytes | None:
+    """Return None if the code is too large."""
     is_installed = os.path.basename(root) in _INSTALLED  # Its neighbours are libraries.
     modules = [name for name in packages if is_installed and name.endswith(".py")]
     folders = sorted(packages.difference(modules)) if is_installed else [""]
@@ -92,7 +130,7 @@ def _digest_of(root: str, packages: frozenset[str]) -> bytes | None:
             root, folders, (".py",), lambda name: name in packages or _is_package(root, name)
         )
         return digest_of_files(root, sorted(modules) + names)
-    except OSError, UnknownBuild:
+    except _TooLarge:
         return None
 
 
@@ -101,15 +139,14 @@ def build_name(digests: Iterable[bytes]) -> str:
     return hash128(*digests)[:DIGEST_BYTES].hex()
 
 
-def digest_of_files(root: str, names: Iterable[str]) -> bytes:
+def digest_of_files(root: str, names: Iterable[str], room: int = SOURCE_BYTES_MAX) -> bytes:
     """Return the digest of files below `root`; the name "" is `root` itself."""
     parts: list[bytes] = []
-    room = SOURCE_BYTES_MAX
     for name in names:
         with open(os.path.join(root, name) if name else root, "rb", buffering=0) as file:
             room -= (size := check_unchanged(file.fileno()))
             if room < 0:
-                raise UnknownBuild
+                raise _TooLarge
             parts += os.fsencode(f"{name}\0{size}\0"), file.readall()
     return hash128(*parts)
 
@@ -137,7 +174,7 @@ def files_in(
             elif name.endswith(suffixes) and entry.is_file():
                 files.append(name)
             if len(files) > FILES_MAX or entry_count > ENTRIES_MAX:
-                raise UnknownBuild
+                raise _TooLarge
     return sorted(files)
 
 

@@ -3,12 +3,16 @@
 import logging
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from itertools import count, cycle
 
 import pytest
 
 from fusee import Context, workflow
+from fusee.base.format_levels import FormatLevel
+from fusee.record.kinds import Scheduled
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
+from tests.support.run_levels import started_at
 
 pytestmark = pytest.mark.since_level(7, "the table is that of this level")
 calls = []
@@ -54,6 +58,23 @@ REORDERED = steps(notify, "sms", "mail"), steps(notify, "mail", "sms")
 MOVED = steps(bill, 10, 20), steps(bill, 20, 30)
 FIELDS = steps(charge, Order(990)), steps(new_charge, NewOrder(990), name="charge")
 CHANGED = steps(notify, "hello"), steps(notify, "welcome")
+_NUMBERS = count()
+VARYING = ([lambda ctx: ctx.step(bill, next(_NUMBERS))],) * 2
+
+
+def pages(size):
+    async def send_page(page: int, size: int) -> None: ...
+
+    async def export(ctx):
+        for page in range(2):
+            await ctx.step("send_page", send_page, page, size)
+            if not page:
+                await ctx.wait_for("go")
+
+    return [export]
+
+
+PAGED = pages(2), pages(4)
 
 
 async def recorded(code, build, ids=("a",)):
@@ -86,37 +107,121 @@ def information(caplog):
 
 
 @pytest.mark.stays("how often a run is replayed")
-@pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize(
-    ("change", "old", "new", "level", "code", "strict_holds"),
+    ("change", "old", "new", "level", "code"),
     [
-        (REORDERED, "v1", "v1", "WARNING", "reordered-calls", True),
-        (REORDERED, "v1", "v2", "INFO", "reordered-calls", False),
-        (REORDERED, None, "v2", "WARNING", "reordered-calls", False),
-        (FIELDS, "v1", "v1", "WARNING", "changed-input", True),
-        (FIELDS, "v1", "v2", "INFO", "changed-fields", False),
-        (FIELDS, "v1", None, "WARNING", "changed-input", False),
-        (CHANGED, "v1", "v1", "WARNING", "changed-input", True),
-        (CHANGED, "v1", "v2", "WARNING", "changed-by-deploy", False),
-        (CHANGED, None, None, "WARNING", "changed-input", False),
+        (REORDERED, "v1", "v1", "WARNING", "reordered-calls"),
+        (REORDERED, "v1", "v2", "INFO", "reordered-calls"),
+        (REORDERED, None, "v2", "WARNING", "reordered-calls"),
+        (FIELDS, "v1", "v1", "WARNING", "changed-input"),
+        (FIELDS, "v1", "v2", "INFO", None),
+        (FIELDS, "v1", None, "WARNING", "changed-input"),
+        (CHANGED, "v1", "v1", "WARNING", "changed-input"),
+        (CHANGED, "v1", "v2", "WARNING", "changed-by-deploy"),
+        (CHANGED, None, None, "WARNING", "changed-input"),
     ],
 )
 @in_loop
-async def test_the_table(caplog, change, old, new, level, code, strict_holds, strict):
+async def test_a_change_that_replays_repeat_holds_no_run(caplog, change, old, new, level, code):
     log = await recorded(change[0], old)
 
-    async with replayed(log, change[1], new, strict=strict) as world:
+    async with replayed(log, change[1], new, strict=True) as world:
         held = world.held("a")
         counted = [tally.code for tally in world.core.diagnostics.tallies()]
 
-    if strict and strict_holds:
-        assert held.reason == f"diagnostic:{code}"
-        assert lines(caplog) == [("ERROR", code)]
-    else:
-        assert held is None
-        assert lines(caplog) == [(level, code)]
+    assert held is None
+    assert lines(caplog) == ([(level, code)] if code else [])
     assert counted == ([] if level == "INFO" else [code])
-    assert ("nondeterminism" in caplog.text and "configuration" in caplog.text) == strict_holds
+    assert ("fields with defaults were added" in caplog.text) == (code is None)
+    assert ("no deploy explains it" in caplog.text) == (old == new == "v1")
+
+
+@pytest.mark.since_level(9, "an older run may have gone on with such inputs")
+@pytest.mark.parametrize(("old", "new"), [("v1", "v1"), ("v1", "v2"), (None, None)])
+@in_loop
+async def test_an_input_that_differs_at_each_replay_holds_the_run(old, new):
+    log = await recorded(VARYING[0], old)
+
+    async with replayed(log, VARYING[1], new, strict=True) as world:
+        held = world.held("a")
+
+    assert held.reason == "diagnostic:changed-input"
+    assert "each replay passes step 'bill' at position 1 another input" in held.text
+
+
+@pytest.mark.parametrize("settings", [{"strict": False}, {"strict": True, "check_inputs": False}])
+@in_loop
+async def test_settings_make_a_warning_of_such_an_input(caplog, settings):
+    async with replayed(await recorded(VARYING[0], "v1"), VARYING[1], "v1", **settings) as world:
+        assert (world.held("a"), lines(caplog)) == (None, [("WARNING", "changed-input")])
+
+
+@pytest.mark.parametrize("change", [VARYING, PAGED], ids=["varying", "paged"])
+@in_loop
+async def test_a_run_of_an_earlier_level_is_held_for_neither(change):
+    with started_at(FormatLevel.REPLAYED_INPUTS - 1):
+        log = await recorded(change[0], "v1")
+
+    async with replayed(log, change[1], "v2", strict=True) as world:
+        assert world.held("a") is None
+
+
+@in_loop
+async def test_a_second_replay_may_pass_keys_in_another_order():
+    async def tag(tags: dict[str, int]) -> None: ...
+
+    orders = cycle([{"a": 1, "b": 3}, {"b": 3, "a": 1}])
+    log = await recorded(steps(tag, {"a": 1, "b": 2}), "v1")
+
+    async with replayed(
+        log, [lambda ctx: ctx.step("tag", tag, next(orders))], "v2", strict=True
+    ) as world:
+        assert world.held("a") is None
+
+
+@pytest.mark.since_level(9, "an older run may have gone on in such a loop")
+@pytest.mark.parametrize(("old", "new"), [("v1", "v1"), ("v1", "v2"), (None, None)])
+@in_loop
+async def test_a_loop_with_another_page_size_is_held_until_the_size_is_restored(old, new):
+    log = await recorded(PAGED[0], old)
+
+    async with replayed(log, PAGED[1], new, strict=True) as world:
+        held = world.held("a")
+    async with replayed(world.log, PAGED[0], new, ids=(), strict=True) as later:
+        assert later.held("a") is None
+
+    assert held.reason == "diagnostic:changed-loop"
+    assert "test_deployed_inputs.py:" in held.text
+    assert [one.input for one in later.records(Scheduled) if one.name == "send_page"] == [
+        b'{"page":%d,"size":2}' % page for page in range(2)
+    ]
+
+
+@in_loop
+async def test_an_accepted_build_may_change_a_loop():
+    log = await recorded(PAGED[0], "v1")
+
+    async with replayed(log, PAGED[1], "v2", strict=True, accept_inputs_for=["v2"]) as world:
+        assert world.held("a") is None
+
+
+@in_loop
+async def test_the_calls_of_a_helper_from_different_lines_are_no_loop():
+    def greets(greeting):
+        async def say(ctx, text):
+            await ctx.step(notify, text)
+
+        async def converse(ctx):
+            await say(ctx, greeting)
+            await ctx.wait_for("go")
+            await say(ctx, "goodbye")
+
+        return [converse]
+
+    log = await recorded(greets("hello"), "v1")
+
+    async with replayed(log, greets("welcome"), "v2", strict=True) as world:
+        assert world.held("a") is None
 
 
 @pytest.mark.parametrize(("old", "is_deploy"), [("v1", True), ("v2", False), (None, False)])
@@ -142,13 +247,13 @@ async def test_a_deploy_gets_one_warning_for_each_step_and_build(caplog):
 
 
 @in_loop
-async def test_a_deploy_does_not_hide_the_nondeterminism_of_its_own_calls():
+async def test_a_deploy_does_not_hide_the_changes_of_its_own_calls(caplog):
     texts = ["old", "x"]
 
     @workflow
     async def two_builds(ctx: Context) -> None:
         for text in texts:
-            await ctx.step(notify, text)
+            await ctx.step(f"notify {len(text) > 1}", notify, text)
             await ctx.wait_for("go")
 
     async with opened(two_builds, build="v1") as first:
@@ -162,7 +267,8 @@ async def test_a_deploy_does_not_hide_the_nondeterminism_of_its_own_calls():
     texts[1] = "y"
     async with opened(two_builds, log=second.log, build="v2", strict=True) as third:
         await third.settle()
-        assert "at position 3" in third.held("a").text
+        assert lines(caplog)[-1] == ("WARNING", "changed-input")
+        assert "at position 3" in caplog.messages[-1]
 
 
 @in_loop
@@ -194,9 +300,10 @@ async def test_an_accepted_build_must_still_repeat_its_own_calls():
         assert world.held("a").reason == "moved-input"
 
 
-@pytest.mark.parametrize("change", [CHANGED, REORDERED])
+@pytest.mark.since_level(9, "an older run is not held")
+@pytest.mark.parametrize("change", [VARYING], ids=["varying"])
 @in_loop
-async def test_an_operator_accepts_the_inputs_of_a_run_that_strict_holds(change):
+async def test_an_operator_accepts_the_inputs_of_a_held_run(change):
     async with replayed(await recorded(change[0], "v1"), change[1], "v1", strict=True) as world:
         run = world.engine.get(SHOP, "a")
         await run.retry()
@@ -208,9 +315,9 @@ async def test_an_operator_accepts_the_inputs_of_a_run_that_strict_holds(change)
         assert world.held("a") is None
 
 
-@pytest.mark.parametrize("change", [MOVED, REORDERED])
+@pytest.mark.parametrize("change", [MOVED, REORDERED, PAGED])
 @in_loop
-async def test_without_check_inputs_strict_holds_no_move(change):
+async def test_without_check_inputs_no_input_holds_a_run(change):
     log = await recorded(change[0], "v1")
 
     async with replayed(log, change[1], "v1", strict=True, check_inputs=False) as world:
@@ -249,7 +356,8 @@ async def test_a_child_may_get_a_parameter_with_a_default(caplog):
     async with opened(SHOP, new_ship, log=first.log, build="v2") as second:
         await second.settle()
 
-    assert lines(caplog) == [("INFO", "changed-fields")]
+    assert lines(caplog) == []
+    assert "fields with defaults were added to or removed from the input of child" in caplog.text
 
 
 @in_loop

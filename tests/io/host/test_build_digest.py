@@ -33,6 +33,7 @@ def build_of(tmp_path, monkeypatch):
         for path in tmp_path.rglob("*"):
             os.utime(path, (changed_s, changed_s))
         build_digest._digest_of.cache_clear()
+        build_digest._digest_of_all.cache_clear()
         with monkeypatch.context() as process:
             process.syspath_prepend(root)
             process.setattr(sys, "dont_write_bytecode", True)
@@ -94,15 +95,64 @@ def test_other_workflows_of_one_file_are_another_build(build_of):
     assert build_of(SHOP, function="new") != build_of(SHOP, function="old")
 
 
-def test_the_build_is_unknown_if_the_source_is_large(build_of, monkeypatch):
-    assert build_of({**SHOP, "table.py": "#" * build_digest.SOURCE_BYTES_MAX}) is None
-    monkeypatch.setattr(build_digest, "FILES_MAX", 2)
-    assert build_of(SHOP) is not None
-    assert build_of({**SHOP, "main.py": ""}) is None
+IMPORTS = """
+from . import prices as price_list
+from lib.tax import RATE
+def later():
+    import settings
+    from .a import (
+        b,
+    )
+"""
+LARGE = {
+    **SHOP,
+    "shop_app/flows.py": FLOWS + IMPORTS,
+    "shop_app/prices.py": "lazy from .cents import DIGITS",
+    "lib/tax.py": "RATE = 19",
+    "table.py": "#" * build_digest.SOURCE_BYTES_MAX,
+}
+
+
+@pytest.fixture
+def large_build_of(build_of):
+    def large_build_of(files, place="app"):
+        try:
+            return build_of(LARGE | files, place)
+        finally:
+            for name in ("shop_app.prices", "lib", "lib.tax"):
+                sys.modules.pop(name, None)
+
+    return large_build_of
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        "settings.py",
+        "lib/tax.py",
+        "shop_app/__init__.py",
+        "shop_app/a/b.py",
+        "shop_app/cents.py",
+    ],
+)
+def test_a_large_project_is_what_its_workflows_import(large_build_of, file):
+    builds = {large_build_of({}), large_build_of({file: "RATE = 7"})}
+
+    assert len(builds - {None}) == 2
+
+
+def test_the_other_files_of_a_large_project_do_not_count(large_build_of):
+    many = {f"shop_app/view_{number}.py": "" for number in range(build_digest.FILES_MAX)}
+
+    assert large_build_of(many, "elsewhere") == large_build_of({"main.py": "A = 1"})
 
 
 def test_the_build_is_unknown_if_a_file_has_changed_since_the_process_began(build_of):
     assert build_of(SHOP, changed_s=build_digest._IMPORTED_AT_S + 1) is None
+
+
+def test_the_workflows_of_a_large_projects_tests_have_no_build():
+    assert source_build([test_the_build_is_unknown_without_source]) is None
 
 
 def test_the_build_is_unknown_without_source():

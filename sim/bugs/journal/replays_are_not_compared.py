@@ -1,0 +1,7 @@
+DESCRIPTION = "A run goes on although each replay passes another input (J-28)."
+MODULE = "fusee.journal.machine"
+FRAGMENT = "changed.compare(hints.inputs)"
+INSTEAD = "pass"
+LEVEL = "full"
+SCENARIO = "changed_inputs_skip_no_work"
+EQUIVALENT = "The workloads of random seeds have no such mistake."

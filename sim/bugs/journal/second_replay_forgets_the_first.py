@@ -1,0 +1,7 @@
+DESCRIPTION = "A run is held for an input that both replays have passed (J-28)."
+MODULE = "fusee.journal.machine"
+FRAGMENT = "inputs=changed.digests())"
+INSTEAD = "inputs={})"
+LEVEL = "full"
+SCENARIO = "changed_inputs_skip_no_work"
+EQUIVALENT = "The workloads of random seeds have no such mistake."
