@@ -100,6 +100,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Started, TurnWritten
     from fusee.sdk.interceptors import InterceptorChain, RunBlock
     from fusee.sdk.messages import Signal
+    from fusee.sdk.query_checks import QueryChecks
     from fusee.sdk.schedules.state import State
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
@@ -128,6 +129,9 @@ class RunServices(Protocol):
 
     early_modules: Container[str]
     """The modules that were imported when the engine opened."""
+
+    query_checks: QueryChecks | None
+    """When the handlers of queries are checked. None if they are in another language."""
 
     def build(self) -> str | None:
         """Return the build of the application, or None if it is unknown."""
@@ -684,7 +688,7 @@ class Activation:
 
             codecs = self._input_codecs(*name.removeprefix(NAN_QUERY).split(" ", 1))
             return find_nan_text((one.plan for one in codecs if one is not None), payload).encode()
-        return self.queries.answer(self._workflow.name, name, payload)
+        return self.queries.answer(self._workflow, self.services.query_checks, name, payload)
 
     def _input_codecs(self, kind: str, name: str) -> list[Codec | None]:
         """Return the codecs that would read a message now. A completion's name is its position."""

@@ -13,6 +13,7 @@ from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel
+from fusee.base.language import is_host
 from fusee.base.remote_versions import RemoteVersions
 from fusee.base.version import __version__
 from fusee.engine.ops.message import stage
@@ -25,6 +26,7 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation, OlderActivation
 from fusee.sdk.new_code import executes_new_code
 from fusee.sdk.ops.children import is_workflow
+from fusee.sdk.query_checks import QueryChecks
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -75,6 +77,7 @@ class Loader:
         self._registry = registry
         self._core_of = core_of
         self.early_modules: Container[str] = tuple(sys.modules)  # Small, and only errors read it.
+        self.query_checks = None if is_host() else QueryChecks()
         self.entropy = entropy
         self.python = python
         self.public_url = public_url

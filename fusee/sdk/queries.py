@@ -1,9 +1,9 @@
 """Answer queries from the current state of a run's code.
 
-A handler may only read, and may not call operations. A handler that wakes other code of its run, by
-setting an event or starting a task, or that cancels something, has made a change that a replay will
-not repeat. The caller then gets `ReadOnlyViolation`, and the run is marked as `spoiled`. The engine
-evicts it and replays its journal, which has no trace of the query.
+A handler may only read, and may not call operations. A handler that changes a variable of its run,
+wakes other code by setting an event or starting a task, or cancels something, has made a change
+that a replay will not repeat. The caller then gets `ReadOnlyViolation`, and the run is marked as
+`spoiled`. The engine evicts it and replays its journal, which has no trace of the query.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, Unkn
 from fusee.base.exits import pass_on_exit
 from fusee.loop.current_loop import RunningLoop
 from fusee.record.failure.recorded import repr_of
+from fusee.sdk.run_snapshot import Change, Snapshot
+from fusee.sdk.source import definition_site
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -23,8 +25,18 @@ if TYPE_CHECKING:
     from fusee.loop.workflow_loop import WorkflowLoop
     from fusee.record.codec.payload import Codec
     from fusee.sdk.messages import Query
+    from fusee.sdk.query_checks import HandlerChecks, QueryChecks
+    from fusee.sdk.workflow import Workflow
 
 _IN_QUERY = "a query handler: a query reads, it changes nothing"
+
+
+def _shared_roots(workflow: Callable[..., Any], handler: object) -> list[object]:
+    """Return what exists before a run does: the workflow's closure, and the modules' globals."""
+    scopes: list[dict[str, object]] = [
+        getattr(one, "__globals__", {}) for one in (workflow, handler)
+    ]
+    return [workflow, *(value for scope in scopes for value in list(scope.values()))]
 
 
 class Queries:
@@ -53,16 +65,28 @@ class Queries:
         """Drop all handlers, because the run's code has left memory."""
         self._handlers.clear()
 
-    def answer(self, workflow: str, name: str, payload: bytes) -> bytes:
-        """Call a query's handler and return the answer's payload. Errors go to the caller."""
+    def answer(
+        self, workflow: Workflow[Any, Any], checks: QueryChecks | None, name: str, payload: bytes
+    ) -> bytes:
+        """Call a query's handler and return the answer's payload. Errors go to the caller.
+
+        Without `checks`, the run's state is in another process.
+        """
         known = self._handlers.get(name)
         if known is None:
             names = sorted(self._handlers)
             listed = ", ".join(names) or "none"
-            raise UnknownHandler(f"{workflow} has no query {name!r} (known: {listed})", names)
+            raise UnknownHandler(f"{workflow.name} has no query {name!r} (known: {listed})", names)
         query, handler = known
         given, answer = query.codecs
         args = () if payload in (b"", b"null") else (given.decode(payload),)
+        key, snapshot = (workflow.name, workflow.version, name), None
+        due = None if checks is None else checks.by_query.get(key) or checks.add(key, handler)
+        if due is not None:
+            if due.unchecked_calls:
+                due.unchecked_calls -= 1
+            else:
+                snapshot = Snapshot([handler])
         try:
             value = self.call_read_only(handler, args, _IN_QUERY)
         except ReadOnlyViolation:
@@ -70,7 +94,18 @@ class Queries:
         except BaseException as error:
             pass_on_exit(error)
             raise QueryFailed(f"query {name!r} raised {repr_of(error)}") from error
-        if self.spoiled:
+        finally:
+            has_woken, change = self.spoiled, None
+            if due is not None and snapshot is not None:
+                change = self._check(workflow, handler, snapshot, due)
+        if change is Change.STATE:
+            site = definition_site(handler)
+            raise ReadOnlyViolation(
+                f"the handler of query {name!r}{f' at {site}' if site else ''} changed the state of"
+                " its run, which a replay would not repeat; use an update for that. The run was"
+                " taken back to its recorded state"
+            )
+        if has_woken:
             raise ReadOnlyViolation(
                 f"the handler of query {name!r} woke code of its run, or cancelled something: a "
                 "query reads, it changes nothing; the run was taken back to its recorded state"
@@ -82,6 +117,17 @@ class Queries:
             raise QueryFailed(
                 f"query {name!r} gave an answer that cannot be sent: {error}"
             ) from error
+
+    def _check(
+        self, workflow: Workflow[Any, Any], handler: object, before: Snapshot, due: HandlerChecks
+    ) -> Change:
+        """Return what a handler has changed, and mark the run as spoiled if that is anything."""
+        change = before.change(lambda: _shared_roots(inspect.unwrap(workflow.fn), handler))
+        if change is not Change.NONE:
+            self.spoiled = True  # A replay undoes the change.
+        due.is_suspect |= change is Change.STATE
+        due.note_check(before.size)
+        return change
 
     def input_codec(self, name: str) -> Codec | None:
         """Return the codec of a query's input, if the query has a handler."""

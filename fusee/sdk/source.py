@@ -38,6 +38,11 @@ def is_application_frame(frame: FrameType, workflow_module: str) -> bool:
     return is_own or not _is_installed(frame.f_code.co_filename)
 
 
+def is_application_file(path: str) -> bool:
+    """Return whether a file belongs neither to Fusee, nor to Python or an installed package."""
+    return not path.startswith((_STDLIB, _OURS, "<")) and not _is_installed(path)
+
+
 def _is_installed(name: str) -> bool:
     return any(part in name for part in _INSTALLED)
 

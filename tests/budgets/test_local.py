@@ -9,12 +9,15 @@ counted too.
 from __future__ import annotations
 
 import asyncio
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
 
 from bench.harness import loads
 from bench.harness.payloads import ORDER_LINES
+from fusee import Context, workflow
+from fusee.sdk.query_checks import FIRST_CALLS
 from tests.support.apps.counter_app import count_up
 from tests.support.call_counts import CallCounts, counted_calls
 from tests.support.virtual_time import run_in_virtual_time
@@ -67,6 +70,43 @@ def test_a_step_of_a_chain_keeps_its_budget(tmp_path: Path) -> None:
 
 def test_a_run_of_one_step_keeps_its_budget(tmp_path: Path) -> None:
     calls_of(many_runs, tmp_path).check(COUNT, own_max=123, total_max=156)
+
+
+@workflow
+async def holds_lines(ctx: Context) -> None:
+    lines = [{"name": str(number)} for number in range(100)]
+    ctx.on_query("count")(lambda: len(lines))
+    await ctx.wait_for("go")
+
+
+def test_the_checks_of_a_query_keep_its_budget(tmp_path: Path) -> None:
+    async def count(engine: Engine) -> CallCounts:
+        run = await engine.start(holds_lines, "lines")
+        for _ in range(FIRST_CALLS):
+            await run.query("count")
+        with counted_calls() as counts:
+            for _ in range(COUNT):
+                await run.query("count")
+        return counts
+
+    run_in_virtual_time(count, tmp_path, holds_lines).check(COUNT, own_max=44.3, total_max=52)
+
+
+def test_a_step_raises_no_audit_event(tmp_path: Path) -> None:
+    """The guard of effects costs a call for each, which the counts above do not see (GD-4)."""
+    events: list[list[str]] = []
+    sys.addaudithook(lambda event, _: events and events[0].append(event))
+
+    async def count(engine: Engine) -> list[str]:
+        await engine.run(count_up, "warm", 10)
+        events.append([])
+        try:
+            await chain(engine)
+        finally:
+            seen = events.pop()
+        return seen
+
+    assert len(run_in_virtual_time(count, tmp_path, count_up)) < COUNT / 10
 
 
 BUDGETS = {  # The most calls for a step of the benchmark: in Fusee, and in all.
