@@ -80,8 +80,9 @@ def test_a_replay_of_an_export_knows_the_builds(
     greeting[0] = "welcome"
 
     assert text in Replayer([welcome], key=KEY).replay_id(exported, "w").changed_inputs["w/1"]
-    strict = Replayer([welcome], key=KEY, strict=True).replay_id(exported, "w")
-    assert bool(strict.different) == (build == "v1")
+    errors = {"changed-input": "error"}
+    refused = Replayer([welcome], key=KEY, diagnostics=errors).replay_id(exported, "w")
+    assert bool(refused.different) == (build == "v1")
 
 
 @in_loop
