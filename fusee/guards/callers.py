@@ -39,9 +39,11 @@ _OWN_PURPOSES = _prefixes("""
     logging warnings _py_warnings loguru._handler structlog agents.tracing opentelemetry.sdk
     prometheus_client.values sentry_sdk.client sentry_sdk.scope
     bdb pdb coverage debugpy pydevd _pydevd_bundle _pydevd_sys_monitoring weakref
-    fusee.record fusee.sdk.interceptors
+    fusee.engine fusee.io fusee.record fusee.sdk.interceptors fusee.sdk.loader fusee.sdk.ops.values
 """)
-"""What these call is no workflow code, even if it is the application's, such as a log filter."""
+"""What these call is no workflow code, even if it is the application's, such as a log filter or
+the clock that a test has given the engine.
+"""
 _CACHES = _prefixes("ctypes.util distro jinja2.bccache platform tiktoken uuid")
 """Their effects happen once in a process or on a machine, and a replay does not repeat them."""
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import DiagnosticHold
 from fusee.guards.callers import (
@@ -87,7 +89,8 @@ def _report(run: Activation, frames: list[FrameType], code: str, text: str, rule
     machine, key = run.machine, run.run_state.key
     text = f"the code of run {key} {text}. To accept the line, end it with # fusee: ignore[{rule}]"
     finding = Finding(code, text, subject=_site(frames), run_key=key)
-    if not machine.policy.stops(code):
+    # An older run is spared only what it has recorded, and this call is new.
+    if not replace(machine.policy, spares_replays=False).stops(code):
         run.take_finding(finding)
     elif not is_interruption(frames):
         if not run.loop.evicting:

@@ -10,7 +10,7 @@ from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.diagnostics.policy import stop_text
+from fusee.base.diagnostics.policy import hold_text
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel
 from fusee.base.language import is_host
@@ -92,7 +92,7 @@ class Loader:
         if self._registry.mistakes and executes_new_code(run, machine):
             mistake = self._registry.mistakes.get(workflow)
             if mistake is not None and machine.policy.stops(mistake.code):
-                return Hold(detailed("diagnostic", mistake.code), stop_text(mistake))
+                return Hold(detailed("diagnostic", mistake.code), hold_text(mistake))
         kind = Activation
         if facts.format_level < NEWEST_CODEC_LEVEL:
             is_legacy = facts.format_level < FormatLevel.RUN_SEMANTICS

@@ -4,7 +4,10 @@ from collections.abc import Callable
 from inspect import isawaitable
 from typing import Any
 
+from click.testing import CliRunner
+
 from fusee import Context, Engine, workflow
+from fusee.cli.main import cli
 from tests.support.waiting import wait_until
 
 Act = Callable[[Context], Any]
@@ -29,9 +32,16 @@ def settled(run):
     )
 
 
+def accept(directory, workflow_id: str, code: str) -> None:
+    """Let a held run go on past a diagnostic, as an operator does."""
+    command = ["runs", "retry", workflow_id, "--accept", code, "--dir", str(directory)]
+    done = CliRunner().invoke(cli, command)
+    assert done.exit_code == 0, done.output
+
+
 def outcome_of(act: Act, **settings):
     """Return the description of a run that calls `act`, and the values that its code has used."""
     used: list[object] = []
     flow = flow_of(act, used)
-    with Engine.open(":memory:", workflows=[flow], **{"strict": True} | settings) as engine:
+    with Engine.open(":memory:", workflows=[flow], **settings) as engine:
         return settled(engine.sync.start(flow, "a")), used

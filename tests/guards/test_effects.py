@@ -137,7 +137,7 @@ def test_a_cleanup_has_no_effect_when_its_run_leaves_memory(world):
         finally:
             world.kept.unlink()
 
-    with Engine.open(":memory:", workflows=[cleans_up], strict=True) as engine:
+    with Engine.open(":memory:", workflows=[cleans_up]) as engine:
         assert not settled(engine.sync.start(cleans_up, "a")).held
 
     assert world.kept.exists()

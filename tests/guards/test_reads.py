@@ -25,7 +25,7 @@ import pytest
 import tenacity
 
 from fusee import Context, Engine, workflow
-from tests.guards.acting import flow_of, outcome_of, settled
+from tests.guards.acting import accept, flow_of, outcome_of, settled
 
 LOG = logging.getLogger("shop")
 EPOCH = dt.datetime(2000, 1, 1)
@@ -248,6 +248,13 @@ def test_correct_code_goes_on(name, caplog):
     assert "in-workflow" not in caplog.text
 
 
+def test_the_engine_may_read_a_clock_that_a_test_has_replaced(monkeypatch):
+    real_ns = time.time_ns
+    monkeypatch.setattr(time, "time_ns", lambda: real_ns() + 1)
+
+    assert outcome_of(lambda ctx: ctx.now())[0].status == "completed"
+
+
 def test_an_import_may_read_the_clock(tmp_path, monkeypatch):
     (tmp_path / "stamped_module.py").write_text("import time\nAT = time.time()")
     monkeypatch.syspath_prepend(tmp_path)
@@ -263,7 +270,7 @@ def test_a_handler_of_a_process_signal_is_no_workflow_code():
     flow = flow_of(lambda _: signal.raise_signal(signal.SIGUSR1), [])
 
     async def run_on_this_thread():
-        async with Engine.open(":memory:", workflows=[flow], strict=True) as engine:
+        async with Engine.open(":memory:", workflows=[flow]) as engine:
             await engine.run(flow, "a")
 
     before = signal.signal(signal.SIGUSR1, lambda *_: times.append(time.time()))
@@ -282,7 +289,7 @@ def test_a_query_and_a_validator_may_read_the_clock():
         ctx.on_update("book")(lambda: "booked").validator(lambda: time.time() and None)
         await ctx.wait_for("go")
 
-    with Engine.open(":memory:", workflows=[desk], strict=True) as engine:
+    with Engine.open(":memory:", workflows=[desk]) as engine:
         run = engine.sync.start(desk, "a")
         settled(run)
 
@@ -298,6 +305,17 @@ def test_a_warning_lets_the_run_go_on(settings, caplog):
 
     assert (info.status, len(used)) == ("completed", 1)
     assert caplog.text.count("[clock-in-workflow]") == 1
+
+
+def test_an_operator_lets_one_run_go_on(tmp_path):
+    flow = flow_of(CLOCKS["an alias"], [])
+    with Engine.open(tmp_path, workflows=[flow]) as engine:
+        one, other = (engine.sync.start(flow, name) for name in "ab")
+        assert "--accept clock-in-workflow" in settled(one).held_text
+
+        accept(tmp_path, "a", "clock-in-workflow")
+
+        assert (settled(one).status, bool(settled(other).held)) == ("completed", True)
 
 
 def test_no_function_is_replaced():

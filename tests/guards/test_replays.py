@@ -7,6 +7,7 @@ import pytest
 
 from fusee import Context, Engine, workflow
 from fusee.base.format_levels import FormatLevel
+from fusee.testing import Replayer
 from tests.guards.acting import settled
 from tests.support.run_levels import started_at
 from tests.support.waiting import wait_until
@@ -34,7 +35,7 @@ def begin(path, flow, level=None, **settings):
 
 
 def go_on(path, flow, build):
-    with Engine.open(path, workflows=[flow], build=build, strict=True) as engine:
+    with Engine.open(path, workflows=[flow], build=build) as engine:
         run = engine.sync.get(flow, "a")
         if run.describe().status == "running":
             run.signal("go")
@@ -64,3 +65,22 @@ def test_a_read_from_a_deploy_holds_a_run_until_it_is_removed(tmp_path, place):
     assert go_on(tmp_path, flow_that_reads(place), "2") == HELD
     with Engine.open(tmp_path, workflows=[flow := flow_that_reads()], build="3") as engine:
         assert engine.sync.get(flow, "a").result() == 0
+
+
+deployed: list[bool] = []
+
+
+@workflow
+async def reads_once_deployed(ctx: Context) -> float:
+    began = time.time() if deployed else 0
+    await ctx.wait_for("go")
+    return began
+
+
+def test_a_replay_before_a_deploy_finds_a_new_read(tmp_path, monkeypatch):
+    begin(tmp_path, reads_once_deployed)
+    monkeypatch.setitem(globals(), "deployed", [True])
+
+    report = Replayer([reads_once_deployed]).replay_id(tmp_path, "a")
+
+    assert "reads the clock" in report.different["a/1"]

@@ -22,7 +22,7 @@ async def flow(ctx: fusee.Context) -> float:
     return time.time()
 
 async def main():
-    async with fusee.Engine.open(":memory:", workflows=[flow], strict=True) as engine:
+    async with fusee.Engine.open(":memory:", workflows=[flow]) as engine:
         run = await engine.start(flow, "a")
         while (info := await run.describe()).status == "running" and not info.held:
             await asyncio.sleep(0.01)

@@ -20,7 +20,7 @@ def open_with(tmp_path):
     def open_with(workflow, source):
         (tmp_path / "main.js").write_text(source)
         os.utime(tmp_path / "main.js", (1, 1))
-        fields = {"program": [str(tmp_path)], "settings": {"strict": True}}
+        fields = {"program": [str(tmp_path)]}
         programs.append(LoggingProgram([workflow], dir=str(tmp_path / "data"), **fields))
         return programs[-1]
 

@@ -9,6 +9,7 @@ import pytest
 
 from fusee import Engine
 from fusee.base.format_levels import FormatLevel
+from tests.guards.acting import accept
 from tests.support.run_levels import started_at
 from tests.support.waiting import wait_until
 
@@ -63,13 +64,13 @@ def deploy(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
 
-    def deploy(body, *, strict=True, **settings):
+    def deploy(body, **settings):
         forget_modules()
         (package / "helpers.py").write_text(HELPERS)
         (package / "flows.py").write_text(HEAD + indent(body, "    "))
         shop = importlib.import_module("linted_shop.flows")
         workflows = [shop.flow, shop.other]
-        return Engine.open(tmp_path / "data", workflows=workflows, strict=strict, **settings), shop
+        return Engine.open(tmp_path / "data", workflows=workflows, **settings), shop
 
     yield deploy
     forget_modules()
@@ -148,6 +149,18 @@ def test_the_action_of_the_code_outranks_strict(deploy, caplog, strict, action, 
     assert ("[unsafe-workflow-code]" in caplog.text) == warns
 
 
+def test_an_operator_lets_a_run_go_on(deploy, tmp_path):
+    engine, shop = deploy("await charge()")
+
+    with engine:
+        engine.sync.start(shop.flow, "a")
+        assert "--accept unsafe-workflow-code" in settled(engine).held_text
+
+        accept(tmp_path / "data", "a", "unsafe-workflow-code")
+
+        assert settled(engine).status == "completed"
+
+
 def begin(deploy, body, **settings):
     engine, shop = deploy(body, build="1", **settings)
     with engine:
@@ -191,5 +204,5 @@ def test_a_workflow_without_source_runs():
     scope = {"__name__": "prompt"}
     exec("import fusee\n@fusee.workflow\nasync def flow(ctx): return 1", scope)
 
-    with Engine.open(":memory:", workflows=[scope["flow"]], strict=True) as engine:
+    with Engine.open(":memory:", workflows=[scope["flow"]]) as engine:
         assert engine.sync.run(scope["flow"], "a") == 1

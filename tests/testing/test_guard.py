@@ -204,7 +204,7 @@ def test_workflow_code_may_measure_a_duration() -> None:
 @pytest.mark.parametrize("what", ["time.time()", "datetime.now()"])
 def test_the_engine_holds_workflow_code_that_reads_the_wall_clock(what: str) -> None:
     with pytest.raises(AssertionError, match=r"(?s)test_guard.py:\d+.*ctx.now.*clock-in-workflow"):
-        Simulator([itself], strict=True).run(asking(itself, what))
+        Simulator([itself]).run(asking(itself, what))
 
 
 def test_the_modules_of_a_cold_process_may_look_at_the_clock_while_they_are_imported() -> None:

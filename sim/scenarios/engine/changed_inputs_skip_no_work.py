@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import count
 from typing import TYPE_CHECKING
 
@@ -57,7 +56,6 @@ class Export:
 
 def play(play: EngineHarness) -> None:
     play.app(export := Export())
-    play.world.settings = replace(play.world.settings, is_strict=True)
     play.at(record="Scheduled", position=3).crash("landed")
     play.live()
     for export.mistake in ("changed-input", "changed-loop"):

@@ -125,7 +125,7 @@ def information(caplog):
 async def test_a_change_that_replays_repeat_holds_no_run(caplog, change, old, new, level, code):
     log = await recorded(change[0], old)
 
-    async with replayed(log, change[1], new, strict=True) as world:
+    async with replayed(log, change[1], new) as world:
         held = world.held("a")
         counted = [tally.code for tally in world.core.diagnostics.tallies()]
 
@@ -142,14 +142,14 @@ async def test_a_change_that_replays_repeat_holds_no_run(caplog, change, old, ne
 async def test_an_input_that_differs_at_each_replay_holds_the_run(old, new):
     log = await recorded(VARYING[0], old)
 
-    async with replayed(log, VARYING[1], new, strict=True) as world:
+    async with replayed(log, VARYING[1], new) as world:
         held = world.held("a")
 
     assert held.reason == "diagnostic:changed-input"
     assert "each replay passes step 'bill' at position 1 another input" in held.text
 
 
-@pytest.mark.parametrize("settings", [{"strict": False}, {"strict": True, "check_inputs": False}])
+@pytest.mark.parametrize("settings", [{"strict": False}, {"check_inputs": False}])
 @in_loop
 async def test_settings_make_a_warning_of_such_an_input(caplog, settings):
     async with replayed(await recorded(VARYING[0], "v1"), VARYING[1], "v1", **settings) as world:
@@ -162,7 +162,7 @@ async def test_a_run_of_an_earlier_level_is_held_for_neither(change):
     with started_at(FormatLevel.REPLAYED_INPUTS - 1):
         log = await recorded(change[0], "v1")
 
-    async with replayed(log, change[1], "v2", strict=True) as world:
+    async with replayed(log, change[1], "v2") as world:
         assert world.held("a") is None
 
 
@@ -173,9 +173,7 @@ async def test_a_second_replay_may_pass_keys_in_another_order():
     orders = cycle([{"a": 1, "b": 3}, {"b": 3, "a": 1}])
     log = await recorded(steps(tag, {"a": 1, "b": 2}), "v1")
 
-    async with replayed(
-        log, [lambda ctx: ctx.step("tag", tag, next(orders))], "v2", strict=True
-    ) as world:
+    async with replayed(log, [lambda ctx: ctx.step("tag", tag, next(orders))], "v2") as world:
         assert world.held("a") is None
 
 
@@ -185,9 +183,9 @@ async def test_a_second_replay_may_pass_keys_in_another_order():
 async def test_a_loop_with_another_page_size_is_held_until_the_size_is_restored(old, new):
     log = await recorded(PAGED[0], old)
 
-    async with replayed(log, PAGED[1], new, strict=True) as world:
+    async with replayed(log, PAGED[1], new) as world:
         held = world.held("a")
-    async with replayed(world.log, PAGED[0], new, ids=(), strict=True) as later:
+    async with replayed(world.log, PAGED[0], new, ids=()) as later:
         assert later.held("a") is None
 
     assert held.reason == "diagnostic:changed-loop"
@@ -201,7 +199,7 @@ async def test_a_loop_with_another_page_size_is_held_until_the_size_is_restored(
 async def test_an_accepted_build_may_change_a_loop():
     log = await recorded(PAGED[0], "v1")
 
-    async with replayed(log, PAGED[1], "v2", strict=True, accept_inputs_for=["v2"]) as world:
+    async with replayed(log, PAGED[1], "v2", accept_inputs_for=["v2"]) as world:
         assert world.held("a") is None
 
 
@@ -220,7 +218,7 @@ async def test_the_calls_of_a_helper_from_different_lines_are_no_loop():
 
     log = await recorded(greets("hello"), "v1")
 
-    async with replayed(log, greets("welcome"), "v2", strict=True) as world:
+    async with replayed(log, greets("welcome"), "v2") as world:
         assert world.held("a") is None
 
 
@@ -260,12 +258,12 @@ async def test_a_deploy_does_not_hide_the_changes_of_its_own_calls(caplog):
         await first.engine.start(two_builds, "a")
         await first.settle()
     texts[0] = "new"
-    async with opened(two_builds, log=first.log, build="v2", strict=True) as second:
+    async with opened(two_builds, log=first.log, build="v2") as second:
         await second.engine.get(two_builds, "a").signal("go")
         await second.settle()
         assert second.held("a") is None
     texts[1] = "y"
-    async with opened(two_builds, log=second.log, build="v2", strict=True) as third:
+    async with opened(two_builds, log=second.log, build="v2") as third:
         await third.settle()
         assert lines(caplog)[-1] == ("WARNING", "changed-input")
         assert "at position 3" in caplog.messages[-1]
@@ -304,7 +302,7 @@ async def test_an_accepted_build_must_still_repeat_its_own_calls():
 @pytest.mark.parametrize("change", [VARYING], ids=["varying"])
 @in_loop
 async def test_an_operator_accepts_the_inputs_of_a_held_run(change):
-    async with replayed(await recorded(change[0], "v1"), change[1], "v1", strict=True) as world:
+    async with replayed(await recorded(change[0], "v1"), change[1], "v1") as world:
         run = world.engine.get(SHOP, "a")
         await run.retry()
         await world.settle()
@@ -320,7 +318,7 @@ async def test_an_operator_accepts_the_inputs_of_a_held_run(change):
 async def test_without_check_inputs_no_input_holds_a_run(change):
     log = await recorded(change[0], "v1")
 
-    async with replayed(log, change[1], "v1", strict=True, check_inputs=False) as world:
+    async with replayed(log, change[1], "v1", check_inputs=False) as world:
         assert world.held("a") is None
 
 
@@ -328,7 +326,7 @@ async def test_without_check_inputs_no_input_holds_a_run(change):
 @in_loop
 async def test_a_reset_to_another_version_is_no_nondeterminism(new_id):
     log = await recorded(CHANGED[0], "v1")
-    async with opened(SHOP, SHOP_2, log=log, build="v1", strict=True) as world:
+    async with opened(SHOP, SHOP_2, log=log, build="v1") as world:
         await world.settle()
         calls[:] = CHANGED[1]
         run = await world.engine.get(SHOP, "a").reset(to=2, version="2", new_id=new_id)
@@ -365,5 +363,5 @@ async def test_the_order_of_keys_is_no_change(caplog):
     async def tag(tags: dict[str, int]) -> None: ...
 
     log = await recorded(steps(tag, {"a": 1, "b": 2}), "v1")
-    async with replayed(log, steps(tag, {"b": 2, "a": 1}), "v1", strict=True) as world:
+    async with replayed(log, steps(tag, {"b": 2, "a": 1}), "v1") as world:
         assert (world.held("a"), lines(caplog)) == (None, [])
