@@ -275,8 +275,8 @@ class Program(Protocol):
         """Return the signature of the step or child that a replayed turn has called, if known."""
         ...
 
-    def has_work_in_progress(self) -> bool:
-        """Return whether some task awaits a child, a message, or a step that is not read-only."""
+    def awaits_child(self) -> bool:
+        """Return whether some task is waiting for the end of a child."""
         ...
 
     def unfinished_tasks(self) -> str:

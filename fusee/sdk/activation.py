@@ -473,20 +473,18 @@ class Activation:
         if ending is None or ending.hold or ending.status not in (_COMPLETED, Status.CONTINUED):
             return
         if self._leftovers is None:
-            if self.has_work_in_progress():
+            is_busy = any(map(_keeps_tasks_going, self.pending.values()))
+            if is_busy or self.cleanup or self.cancelled_children or self.awaits_child():
                 return
             self._watch_shields()
             warn = partial(self.run_log.diagnose, "cancelled-tasks")
             self._leftovers = self._keep(Cleanup(self.loop, self.format_level, warn))
         self.is_cancelling_tasks = not self._leftovers.advance(has_returned=True)
 
-    def has_work_in_progress(self) -> bool:
-        """See `Program.has_work_in_progress`."""
-        return any(
-            isinstance(op, Op) and cast("Any", op)._callbacks and not op.read_only
-            for op in self.pending.values()
-            if OP_TRAITS[op.kind].has_effects and op.kind is not OpKind.COMPLETION
-        )
+    def awaits_child(self) -> bool:
+        """See `Program.awaits_child`."""
+        pending = self.pending.values()
+        return any(op.kind is OpKind.CHILD and cast("Any", op)._callbacks for op in pending)
 
     def op_failed(self, op: Op[Any], *, is_awaited: bool) -> None:
         """See `OpOwner.op_failed`."""
@@ -1049,6 +1047,13 @@ class LegacyActivation(OlderActivation):
         if IN_REPETITION.get():
             withhold(op)
         return op
+
+
+def _keeps_tasks_going(op: AnyOp) -> bool:
+    """Return whether a run that has returned waits for an operation, on which a task may act."""
+    if isinstance(op, StepOp) and op.kind is STEP:
+        return not op.read_only and (not op.cancel_requested or op.on_cancel == "wait")
+    return op.kind is OpKind.SEND
 
 
 def _error_of(main: Any) -> BaseException | None:

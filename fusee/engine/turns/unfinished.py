@@ -42,7 +42,7 @@ def report_unfinished(run: RunState, program: Program, status: Status) -> None:
                 text = f"{run.key} has ended, and its child '{op.name}' was not started: {why}"
                 program.take_finding(Finding("child-not-started", text))
     if program.leaves_tasks and (tasks := program.unfinished_tasks()):
-        loses_work = program.is_cancelling_tasks or program.has_work_in_progress()
+        loses_work = program.is_cancelling_tasks or program.awaits_child()
         code = "unfinished-tasks" if has_returned and loses_work else "cancelled-tasks"
         text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
         program.take_finding(Finding(code, text))

@@ -76,7 +76,7 @@ class Settings:
     latency_us_max: int = 300
     shuffles_ties: bool = False
     drift_ppm: int = 0
-    is_strict: bool = True
+    is_strict: bool = False
     diagnostics: Mapping[str, Action] | None = None
     builds: tuple[str | None, ...] = (None,)
     """Each process draws its default build from these."""

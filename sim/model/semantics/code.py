@@ -31,6 +31,8 @@ TIMERS = ("timer", "wait")
 CLEANUP_LEVEL = 5
 """From this format level on, a cancellation reaches handlers and background tasks only after the
 main task has ended, and a handler cannot call `continue_as_new`."""
+LEFTOVERS_LEVEL = 9
+"""From this format level on, a return cancels the tasks that only wait."""
 _OWN_CANCEL = Result(error="StepCancelled")
 """The failure of a run whose main task was cancelled although nothing cancelled the run."""
 
@@ -121,6 +123,11 @@ class Operation(Future):
         self._outcome.finish(result.value, error)
 
 
+def _keeps_tasks_going(op: Operation) -> bool:
+    is_awaited_child = op.kind == "child" and op.is_awaited
+    return op.blocks_close or is_awaited_child or op.kind == "message"
+
+
 class ModelHost:
     """The model of a run's `Context` and of asyncio."""
 
@@ -147,6 +154,10 @@ class ModelHost:
         """The calls that the journal must show next."""
         self.is_continuing = self.is_deferring = False
         self._is_old = started.level < CLEANUP_LEVEL
+        self._cancels_leftovers = started.level >= LEFTOVERS_LEVEL
+        self._leftovers_are_due = False
+        self.is_cancelling_tasks = False
+        """Whether the code has returned, and the cleanup of the tasks that it has left goes on."""
         self._has_outbox = is_on_worker  # There, every signal goes through the outbox (OB-12).
         self.patches: list[str] = []
         """The markers that the journal must show next."""
@@ -172,8 +183,12 @@ class ModelHost:
     def turn(self) -> None:
         """Run the code until all of it waits."""
         self._run()
-        if not self._main.is_done or self.ending:
-            return
+        if self._main.is_done and not self.ending:
+            self._end()
+        if self.ending and self._cancels_leftovers:
+            self._cancel_leftovers()
+
+    def _end(self) -> None:
         if self._main.error is not None:
             self._shielded = self._shielded or []
             for cancel in (self._cancel_handlers, self._cancel_signal_tasks):
@@ -183,10 +198,18 @@ class ModelHost:
             return
         if self._shielded is None or self._finish_cleanup():
             self.ending = self._ending()
+            has_tasks = not all(task.is_done for task in self.loop.tasks)
+            self._cancels_leftovers &= has_tasks and self._shielded is None
+
+    def _cancel_leftovers(self) -> None:
+        if self._leftovers_are_due or not any(map(_keeps_tasks_going, self.pending)):
+            self._leftovers_are_due, self._shielded = True, self._shielded or []
+            self.is_cancelling_tasks = not self._finish_cleanup()
 
     def _finish_cleanup(self) -> bool:
         """Return whether all cleanup has ended. A cancelled run then cancels its other tasks."""
-        if self.loop.is_run_cancelled and not (self._is_old or self._has_cleanup()):
+        cancels = self.loop.is_run_cancelled or self._leftovers_are_due
+        if cancels and not (self._is_old or self._has_cleanup()):
             if self._background is None:
                 self._background = list(self.loop.tasks)
             while self._background and not self._shielded_work():

@@ -546,6 +546,7 @@ class RunModel:
         unsent = [op.name for op in outbox if not (op.end or op.link)]
         require(not unsent, f"the run ends before it has sent {unsent}")
         running = [op.name for op in self.host.pending if op.blocks_close]
+        running += ["the cleanup of its tasks"] * self.host.is_cancelling_tasks
         has_child = any(name.startswith("child") for name in running)
         is_limited = status != "cancelled" and not has_child
         is_past_grace = is_limited and event.at_us >= self._ended_us + GRACE_US

@@ -65,6 +65,11 @@ class Future:
         """Return whether the future has its outcome."""
         return self.is_done
 
+    @property
+    def is_awaited(self) -> bool:
+        """Whether something waits for its outcome."""
+        return bool(self._callbacks) and not self.is_done
+
     def cancelled(self) -> bool:
         """Return whether the future ended with `CancelledError`."""
         return isinstance(self.error, CancelledError)
