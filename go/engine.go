@@ -24,11 +24,13 @@ type Config struct {
 	// only in that it writes a nil slice or map as an empty one.
 	Codec Codec
 
-	// Strict makes an error of each diagnostic that can mean a wrong result. Such an error holds its run.
+	// Each diagnostic that can mean a wrong result is an error, unless Settings has "strict": false.
+	// Strict applies that also to the replays of runs that began before release 0.7.
 	Strict bool
 	// Diagnostics has the action for some codes, such as "unfinished-tasks". It outranks Strict.
 	Diagnostics map[string]Action
 	// DeployCheck gives this build no work until it has replayed a sample of the open runs.
+	// A replica or a worker makes that check unless Settings has "deploy_check": false.
 	DeployCheck bool
 
 	// File is the path of a configuration file.

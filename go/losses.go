@@ -1,6 +1,6 @@
 package fusee
 
-// This file reports the diagnostic lossy-value from turns, attempts and the calls of clients.
+// This file reports the diagnostics lossy-value and lost-class from turns, attempts and the calls of clients.
 
 import (
 	"errors"
@@ -11,10 +11,14 @@ import (
 	"fusee.invalid/fusee/internal/wire"
 )
 
-const (
-	lossyValue      = "lossy-value"
-	loggedLossesMax = 1000
-)
+const loggedLossesMax = 1000
+
+func codeOfLoss(loss values.Loss) string {
+	if loss.IsType {
+		return "lost-class"
+	}
+	return "lossy-value"
+}
 
 // loggedLosses has the texts that the SDK has logged itself, because no host takes diagnostics.
 type loggedLosses struct {
@@ -34,7 +38,7 @@ func (l *loggedLosses) log(logger *slog.Logger, loss values.Loss) {
 	}
 	l.mu.Unlock()
 	if isFirst {
-		logger.Warn("fusee: "+loss.Text+" ["+lossyValue+"]", "code", lossyValue)
+		logger.Warn("fusee: "+loss.Text+" ["+codeOfLoss(loss)+"]", "code", codeOfLoss(loss))
 	}
 }
 
@@ -43,7 +47,7 @@ func (x *execution) reportLoss(loss values.Loss) error {
 	switch {
 	case x.turn.Replaying:
 	case x.session.hasDiagnostics:
-		x.warn(lossyValue, "%s", loss.Text)
+		x.warn(codeOfLoss(loss), "%s", loss.Text)
 	default:
 		x.session.losses.log(x.logger(), loss)
 	}
@@ -73,9 +77,9 @@ func (s *session) reportLoss(loss values.Loss, token int) error {
 		s.losses.log(s.logger, loss)
 		return nil
 	}
-	s.send(&wire.DiagnosticMessage{Code: lossyValue, Text: loss.Text, Token: token})
-	if s.actionOf(lossyValue) == ActionError {
-		return errors.New(loss.Text + " [" + lossyValue + "]")
+	s.send(&wire.DiagnosticMessage{Code: codeOfLoss(loss), Text: loss.Text, Token: token})
+	if s.actionOf(codeOfLoss(loss)) == ActionError {
+		return errors.New(loss.Text + " [" + codeOfLoss(loss) + "]")
 	}
 	return nil
 }

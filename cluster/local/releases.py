@@ -74,7 +74,6 @@ def open_release(directory: str, workflows: list[Any], cluster: Cluster) -> Engi
         cluster=cluster,
         on_stop="exit",
         build=build,
-        deploy_check=True,
         interceptors=[NoteSteps(cluster.me)],
     )
     engine.serve(POOL, steps=[shop.price, shop.charge, shop.ship, shop.refund], slots=16)

@@ -20,7 +20,7 @@ from fusee.integrations.starlette import EventSourceResponse
 
 from .workflow import Decision, chat, decisions, events, questions
 
-engine = Engine.open("chats", workflows=[chat], strict=True)
+engine = Engine.open("chats", workflows=[chat])
 
 
 @asynccontextmanager

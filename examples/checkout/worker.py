@@ -71,7 +71,7 @@ async def work_on(engine: Engine, order: Order, slots: asyncio.Semaphore) -> Non
 
 async def main(data: str) -> None:
     begun = time.perf_counter()
-    async with Engine.open(data, workflows=[checkout], strict=True) as engine:
+    async with Engine.open(data, workflows=[checkout]) as engine:
         say("open", ms=round((time.perf_counter() - begun) * 1000, 1))
         slots = asyncio.Semaphore(IN_FLIGHT)
         async with asyncio.TaskGroup() as group:

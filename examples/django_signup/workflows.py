@@ -39,4 +39,4 @@ async def signup(ctx: Context, username: str) -> bool:
 
 
 # wsgi.py opens it. Management commands import this module too, and must leave the directory alone.
-engine = Engine.open(workflows=[signup], strict=True)
+engine = Engine.open(workflows=[signup])

@@ -44,7 +44,7 @@ def main() -> None:
     """Print the parcel after each step. Exit with 1 unless the last one is as expected."""
     address = free_address()
     variables = os.environ | {"FUSEE_COMMAND": str(Path(sys.executable).with_name("fusee"))}
-    engine = fusee.Engine.open(":memory:", workflows=[relay], strict=True, api=address)
+    engine = fusee.Engine.open(":memory:", workflows=[relay], api=address)
     with engine, ExitStack() as workers:
         for command in WORKERS:
             worker = subprocess.Popen([*command, f"http://{address}"], env=variables)

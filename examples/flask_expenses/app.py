@@ -13,7 +13,7 @@ from .workflows import Claim, decision, expense
 app = Flask(__name__)
 
 # This opens nothing yet, so `flask shell` and the reloader's parent process can import the module.
-engine = Engine.open(workflows=[expense], strict=True, diagnostics={"start-input-differs": "warn"})
+engine = Engine.open(workflows=[expense])
 
 
 @app.before_request

@@ -12,7 +12,7 @@ import (
 
 func TestACancelledOrderIsRefunded(t *testing.T) {
 	workflows := []fusee.Definition{Checkout.Define(Shop{}.Checkout)}
-	engine := fuseetest.Open(t, fusee.Config{Strict: true, Codec: fusee.StandardCodec(), Workflows: workflows})
+	engine := fuseetest.Open(t, fusee.Config{Codec: fusee.StandardCodec(), Workflows: workflows})
 	fuseetest.Stub(engine, "charge", func(ctx context.Context, _ Payment) (string, error) {
 		return "charge-1", fuseetest.Sleep(ctx, time.Second)
 	})

@@ -30,7 +30,6 @@ func serve() error {
 	engine, err := fusee.Open(ctx, fusee.Config{
 		Codec:     fusee.StandardCodec(),
 		Workflows: []fusee.Definition{Checkout.Define(shop.Checkout)},
-		Strict:    true,
 		// The shop answers such an order with 409.
 		Diagnostics: map[string]fusee.Action{"start-input-differs": fusee.ActionIgnore},
 	})

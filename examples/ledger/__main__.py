@@ -39,7 +39,7 @@ def order(source: str, target: str, cents: int) -> None:
 def work() -> None:
     """Run the engine and the relay until Ctrl-C."""
     with (
-        Engine.open("ledger-data", workflows=[app.settle], strict=True) as engine,
+        Engine.open("ledger-data", workflows=[app.settle]) as engine,
         app.db.relay(engine),
         suppress(KeyboardInterrupt),
     ):

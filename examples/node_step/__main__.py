@@ -20,7 +20,7 @@ def main(address: str = "127.0.0.1:7118") -> None:
     """Print the progress and the result of each run."""
     node = shutil.which("node") or sys.exit("this example needs Node 26 or later on the PATH")
     command = [node, str(Path(__file__).with_name("worker.mjs")), f"http://{address}"]
-    engine = fusee.Engine.open(":memory:", workflows=[bill], strict=True, api=address)
+    engine = fusee.Engine.open(":memory:", workflows=[bill], api=address)
     with engine, subprocess.Popen(command) as worker:
         try:
             runs = [engine.sync.start(bill, f"bill-{one.customer}", one) for one in INVOICES]

@@ -25,8 +25,6 @@ async def lifespan(app: FastAPI) -> AsyncGenerator[dict[str, Engine]]:
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
     async with Engine.open(
         workflows=[*WORKFLOWS, measure_chain],
-        strict=True,
-        deploy_check=True,  # A release that cannot continue the open orders gets none of them.
         diagnostics={"start-input-differs": "warn"},  # The first order under an ID stands.
     ) as engine:
         yield {"engine": engine}

@@ -120,12 +120,12 @@ impl<S> Config<S> {
         self.option("settings", Fields::default().with(name.to_owned(), value.into()))
     }
 
-    /// Makes an error of each diagnostic that can mean a wrong result. Such an error holds its run.
+    /// Makes an error of each diagnostic that can mean a wrong result. It is on by default.
     pub fn strict(self, is_strict: bool) -> Self {
         self.setting("strict", is_strict)
     }
 
-    /// Gives this build no work until it has replayed a sample of the open runs.
+    /// Gives this build no work until it has replayed a sample of the open runs. Replicas and workers do by default.
     pub fn deploy_check(self, is_checked: bool) -> Self {
         self.setting("deploy_check", is_checked)
     }
@@ -190,7 +190,7 @@ impl<S> Config<S> {
 /// ```
 /// # use fusee::{Config, Engine, Failure, Result};
 /// async fn serve(config: Config) -> Result<(), Failure> {
-///     let engine = Engine::open(config.dir("data").strict(true)).await?;
+///     let engine = Engine::open(config.dir("data")).await?;
 ///     // Give engine.client() to your web handlers.
 ///     tokio::select! {
 ///         _ = tokio::signal::ctrl_c() => {}

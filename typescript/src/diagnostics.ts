@@ -54,6 +54,11 @@ export function actionOfVariable(code: string): string | undefined {
     .toLowerCase();
 }
 
+/** Returns false if `FUSEE_STRICT` has one of the texts that an engine reads as false. */
+export function isStrictByVariable(): boolean {
+  return !/^(false|no|off|0)$/i.test(process.env.FUSEE_STRICT?.trim() ?? "");
+}
+
 /** Reports a diagnostic that belongs to no particular engine to the newest one. */
 export function diagnose(code: string, text: string): void {
   const send = [...hosts].at(-1);

@@ -30,11 +30,11 @@ export interface EngineOptions extends HostOptions, Propagating {
   config?: string;
   /** Settings under their names in that file, such as `{ api: true }`. They override it. */
   settings?: Record<string, unknown>;
-  /** Makes an error of each diagnostic that can mean a wrong result. The default is `false`. */
+  /** Makes an error of each diagnostic that can mean a wrong result. It is on by default. */
   strict?: boolean;
   /** The action for each code, as in `{ "changed-input": "error" }`. It outranks `strict`. */
   diagnostics?: Record<string, DiagnosticAction>;
-  /** With `true`, this build gets no work until it has replayed a sample of the open runs. */
+  /** Replays a sample of the open runs first. It is on by default for a replica or a worker. */
   deployCheck?: boolean;
   /**
    * With `true`, workflows and steps see the `AsyncLocalStorage` values of the code that opens the
@@ -105,7 +105,7 @@ function failProcess(): void {
  *
  * @example
  * ```ts
- * const engine = await Engine.open({ dir: "data", workflows: [checkout], strict: true });
+ * const engine = await Engine.open({ dir: "data", workflows: [checkout] });
  * console.log(await engine.run(checkout, "order-1", 990));
  * await engine.close();
  * ```

@@ -16,7 +16,7 @@ const FILES: Record<string, [name: string, type: string]> = {
 const ROUTE = /^(GET|PUT) \/chats\/([\w-]{1,64})(\/events|\/questions\/[\w-]{1,64})?$/;
 
 const dir = process.env.FUSEE_DIR ?? ".fusee";
-const engine = await Engine.open({ dir, workflows: [chat], strict: true });
+const engine = await Engine.open({ dir, workflows: [chat] });
 
 async function sendEvents(id: string, request: IncomingMessage, response: ServerResponse) {
   // A browser that reconnects names the last event that it has.

@@ -47,7 +47,7 @@ func openScanner(ctx context.Context, dir string) (*fusee.Engine, error) {
 	s := &scanner{opened: make(chan struct{})}
 	workflows := []fusee.Definition{Scan.Define(s.scan), Job.Define(job)}
 	engine, err := fusee.Open(ctx, fusee.Config{
-		Dir: dir, Workflows: workflows, Codec: fusee.StandardCodec(), Strict: true,
+		Dir: dir, Workflows: workflows, Codec: fusee.StandardCodec(),
 	})
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 
 // begin testing/stub
 func configOf(workflows ...fusee.Definition) fusee.Config {
-	return fusee.Config{Workflows: workflows, Codec: fusee.StandardCodec(), Strict: true}
+	return fusee.Config{Workflows: workflows, Codec: fusee.StandardCodec()}
 }
 
 func fakeCharge(context.Context, int) (string, error) { return "payment-1", nil }

@@ -35,7 +35,6 @@ func start(ctx context.Context, dir string) (string, error) {
 		Dir:       dir,
 		Workflows: []fusee.Definition{Checkout.Define(checkout)},
 		Codec:     fusee.StandardCodec(),
-		Strict:    true,
 	})
 	if err != nil {
 		return "", err

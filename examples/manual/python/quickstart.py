@@ -25,7 +25,7 @@ async def checkout(ctx: fusee.Context, cents: int) -> str:
 
 
 async def main() -> None:
-    async with fusee.Engine.open("data", workflows=[checkout], strict=True) as engine:
+    async with fusee.Engine.open("data", workflows=[checkout]) as engine:
         print(await engine.options(request_id="click-1").run(checkout, "order-1", 990))
 
 

@@ -27,5 +27,5 @@ async def enqueue(item: str) -> str:
 
 
 # Assign the engine before you enter it, with `with engine:` or `async with engine:`.
-engine = fusee.Engine.open("data", workflows=[scan, job], strict=True)
+engine = fusee.Engine.open("data", workflows=[scan, job])
 # end steps/start-runs

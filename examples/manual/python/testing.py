@@ -8,7 +8,7 @@ from fusee.testing import Faults, Replayer, Simulator, across_seeds
 
 
 def test_an_order_is_charged_and_shipped() -> None:
-    sim = Simulator([checkout], strict=True)
+    sim = Simulator([checkout])
     payments = sim.stub(charge, lambda cents: "payment-1")
 
     async def scenario(sim: Simulator) -> None:
@@ -28,7 +28,7 @@ def test_an_expense_expires() -> None:
         await sim.advance("4d")
         assert await run.result() == "expired"
 
-    Simulator([expense], strict=True).run(scenario)
+    Simulator([expense]).run(scenario)
 
 
 # end testing/time
@@ -36,7 +36,7 @@ def test_an_expense_expires() -> None:
 
 # begin testing/crash
 def test_a_rental_is_refunded_after_a_crash() -> None:
-    sim = Simulator([rental], strict=True)
+    sim = Simulator([rental])
     refunds = sim.stub(refund, lambda payment: None)
 
     async def scenario(sim: Simulator) -> None:
@@ -56,7 +56,7 @@ def test_a_rental_is_refunded_after_a_crash() -> None:
 # begin testing/seeds
 @across_seeds(10)
 def test_an_order_is_charged_once(seed: int) -> None:
-    sim = Simulator([checkout], seed=seed, faults=Faults(crash=0.2), strict=True)
+    sim = Simulator([checkout], seed=seed, faults=Faults(crash=0.2))
     payments = sim.stub(charge, lambda cents: "payment-1")
 
     async def scenario(sim: Simulator) -> None:

@@ -25,7 +25,7 @@ async def checkout(ctx: fusee.Context, order: Order) -> str:
 
 async def start(directory: str) -> None:
     # begin workflows/start
-    async with fusee.Engine.open(directory, workflows=[checkout], strict=True) as engine:
+    async with fusee.Engine.open(directory, workflows=[checkout]) as engine:
         run = await engine.start(checkout, "order-1", Order("tea", 990))
         print(await run.result())
     # end workflows/start

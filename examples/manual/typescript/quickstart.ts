@@ -20,7 +20,7 @@ const checkout = workflow(
 );
 // end replay/workflow
 
-const engine = await Engine.open({ dir: "data", workflows: [checkout], strict: true });
+const engine = await Engine.open({ dir: "data", workflows: [checkout] });
 console.log(await engine.run(checkout, "order-1", 990, { requestId: "click-1" }));
 await engine.close();
 // end quickstart/program

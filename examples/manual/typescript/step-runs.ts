@@ -17,7 +17,7 @@ const enqueue = step("enqueue", async (item: string, s) => {
 });
 
 export async function open(dir: string) {
-  engine = await Engine.open({ dir, workflows: [scan, job], strict: true });
+  engine = await Engine.open({ dir, workflows: [scan, job] });
   return engine;
 }
 // end steps/start-runs

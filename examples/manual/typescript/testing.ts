@@ -10,7 +10,7 @@ import { checkout } from "./workflows.js";
 import { replay, simulate } from "fusee/testing";
 
 test("an order is charged and shipped", () =>
-  simulate({ workflows: [checkout], strict: true }, async (sim) => {
+  simulate({ workflows: [checkout] }, async (sim) => {
     sim.stub(charge, () => "payment-1");
     assert.equal(await sim.run(checkout, "order-1", { item: "tea", cents: 990 }), "shipped tea");
     const [payment] = await sim.calls(charge);
@@ -20,7 +20,7 @@ test("an order is charged and shipped", () =>
 
 // begin testing/time
 test("an expense expires", () =>
-  simulate({ workflows: [expense], strict: true }, async (sim) => {
+  simulate({ workflows: [expense] }, async (sim) => {
     const run = await sim.start(expense, "expense-1");
     await sim.skip("4d");
     assert.equal(await run.result(), "expired");
@@ -29,7 +29,7 @@ test("an expense expires", () =>
 
 // begin testing/crash
 test("a rental is refunded after a crash", () =>
-  simulate({ workflows: [rental], strict: true }, async (sim) => {
+  simulate({ workflows: [rental] }, async (sim) => {
     const run = await sim.start(rental, "rental-1", 990);
     await sim.skip("1d");
     await sim.crash();

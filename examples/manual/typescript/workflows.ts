@@ -30,7 +30,7 @@ export const checkout = workflow(
 
 export async function start(dir: string) {
   // begin workflows/start
-  const engine = await Engine.open({ dir, workflows: [checkout], strict: true });
+  const engine = await Engine.open({ dir, workflows: [checkout] });
   const run = await engine.start(checkout, "order-1", { item: "tea", cents: 990 });
   console.log(await run.result());
   await engine.close();

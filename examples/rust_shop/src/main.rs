@@ -20,7 +20,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let payments = Payments::new(variable("CHECKOUT_PAYMENTS_URL", "http://127.0.0.1:8100"));
     // Without a directory, the engine reads fusee.toml and the FUSEE_* variables.
     let config = Config::with_state(payments)
-        .strict(true)
         .diagnostic("start-input-differs", Action::Ignore) // The shop answers such an order with 409.
         .workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;

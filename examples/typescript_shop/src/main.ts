@@ -7,7 +7,6 @@ import { checkout } from "./checkout.js";
 // Without `dir`, the engine reads fusee.toml and the FUSEE_* variables.
 const engine = await Engine.open({
   workflows: [checkout],
-  strict: true,
   diagnostics: { "start-input-differs": "ignore" }, // The shop answers such an order with 409.
 });
 const app = createApp(engine);

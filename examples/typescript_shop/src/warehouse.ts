@@ -21,5 +21,5 @@ const ship = step(
 const shipment = workflow("shipment", (ctx, paid: Paid) => ctx.step(ship, paid));
 
 // FUSEE_DIR names the servers, and FUSEE_FLEET this worker's fleet.
-const engine = await Engine.open({ workflows: [shipment], strict: true });
+const engine = await Engine.open({ workflows: [shipment] });
 await engine.stopped;

@@ -79,7 +79,8 @@ ENTRIES = (
     Diagnostic(
         "unfinished-tasks",
         "The workflow has returned before some of its tasks ended. Their further work and their"
-        " cleanup are lost.",
+        " cleanup would be lost. In Python, this concerns only a task that awaits a child, or that"
+        " has not ended 30 s after Fusee cancelled it.",
         "Await or cancel each task before the workflow returns.",
         stops="run",
         is_strict=True,
@@ -88,8 +89,8 @@ ENTRIES = (
     ),
     Diagnostic(
         "cancelled-tasks",
-        "A run that failed or was cancelled had tasks that were still running, and they were"
-        " cancelled or cut off.",
+        "A run has ended while some of its tasks were still running, and they were cancelled or cut"
+        " off.",
         "If a task must finish, put it into a task group or a shield.",
         per="run",
         languages=("Python", "TypeScript", "Java"),
@@ -284,8 +285,8 @@ ENTRIES = (
         " tuple, list or map.",
         "Nothing, if the receiver needs only the data. Otherwise declare the value's class.",
         stops="run",
+        languages=("Python", "Go", "Java"),
         per="type",
-        languages=("Python", "TypeScript", "Go", "Java"),
     ),
     Diagnostic(
         "inexact-error-copy",

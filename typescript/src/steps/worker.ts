@@ -10,7 +10,7 @@ import {
 } from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import type { AnyStep } from "../definitions.js";
-import { actionOfVariable, printAlone, printOnce } from "../diagnostics.js";
+import { actionOfVariable, isStrictByVariable, printAlone, printOnce } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { LOSSY_VALUE, refuseLoss } from "../losses.js";
@@ -379,7 +379,7 @@ function ignore(): void {}
 
 /** A step worker cannot hold a run, so a loss that is an error makes its value unstorable. */
 function reportLoss(text: string): void {
-  const action = actionOfVariable(LOSSY_VALUE);
+  const action = actionOfVariable(LOSSY_VALUE) ?? (isStrictByVariable() ? "error" : "warn");
   printOnce(LOSSY_VALUE, text, action);
   refuseLoss(text, action);
 }

@@ -42,7 +42,6 @@ func main() {
 		Dir:       "data",
 		Workflows: []fusee.Definition{Checkout.Define(checkout)},
 		Codec:     fusee.StandardCodec(),
-		Strict:    true,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -30,7 +30,7 @@ async fn enqueue(step: Step<Opened>, item: String) -> Result<String> {
 
 pub async fn open(dir: &str) -> Result<Engine> {
     let opened = Opened::default();
-    let config = Config::with_state(opened.clone()).dir(dir).strict(true);
+    let config = Config::with_state(opened.clone()).dir(dir);
     let engine = Engine::open(config.workflow(SCAN.define(scan)).workflow(JOB.define(job))).await?;
     _ = opened.set(engine.client());
     Ok(engine)

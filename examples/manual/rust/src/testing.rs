@@ -10,7 +10,7 @@ use fusee::testing::{self, Faults};
 
 #[tokio::test]
 async fn an_order_is_charged_and_shipped() {
-    let config = Config::new().workflow(CHECKOUT.define(checkout)).strict(true);
+    let config = Config::new().workflow(CHECKOUT.define(checkout));
     testing::run(config, async |engine| {
         engine.stub("charge", async |_, _: u64| Ok("payment-1".to_owned()));
         let order = Order { item: "tea".into(), cents: 990 };
@@ -26,7 +26,7 @@ async fn an_order_is_charged_and_shipped() {
 // begin testing/time
 #[tokio::test]
 async fn an_expense_expires() {
-    let config = Config::new().workflow(EXPENSE.define(expense)).strict(true);
+    let config = Config::new().workflow(EXPENSE.define(expense));
     testing::run(config, async |engine| {
         let run = engine.start(EXPENSE, "expense-1", &()).await?;
         engine.skip(Duration::from_hours(4 * 24)).await;
@@ -40,7 +40,7 @@ async fn an_expense_expires() {
 // begin testing/crash
 #[tokio::test]
 async fn a_rental_is_refunded_after_a_crash() {
-    let config = Config::new().workflow(RENTAL.define(rental)).strict(true);
+    let config = Config::new().workflow(RENTAL.define(rental));
     testing::run(config, async |engine| {
         engine.stub("refund", async |_, _: String| Ok(()));
         let run = engine.start(RENTAL, "rental-1", &990).await?;
@@ -58,7 +58,7 @@ async fn a_rental_is_refunded_after_a_crash() {
 // begin testing/seeds
 #[tokio::test]
 async fn an_order_is_charged_once() {
-    let config = Config::new().workflow(CHECKOUT.define(checkout)).strict(true);
+    let config = Config::new().workflow(CHECKOUT.define(checkout));
     testing::run_seeds(config, Faults::default().crash(0.2), 0..10, async |engine| {
         engine.stub("charge", async |_, _: u64| Ok("payment-1".to_owned()));
         let order = Order { item: "tea".into(), cents: 990 };
@@ -72,6 +72,6 @@ async fn an_order_is_charged_once() {
 
 pub async fn replay(journals: &Path) {
     // begin testing/replay
-    testing::replay(Config::new().workflow(CHECKOUT.define(checkout)).strict(true), journals).await;
+    testing::replay(Config::new().workflow(CHECKOUT.define(checkout)), journals).await;
     // end testing/replay
 }

@@ -25,7 +25,7 @@ pub async fn checkout(ctx: Ctx, order: Order) -> Result<String> {
 
 pub async fn start(dir: &Path) -> Result<()> {
     // begin workflows/start
-    let config = Config::new().dir(dir).workflow(CHECKOUT.define(checkout)).strict(true);
+    let config = Config::new().dir(dir).workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;
     let client = engine.client(); // Share its clones with the rest of your program.
 

@@ -1,6 +1,5 @@
 # The FUSEE_* variables add the directory, and the group or the server.
 fusee:
-  strict: true
   diagnostics:
     start-input-differs: ignore # The shop answers such an order with 409.
 server:

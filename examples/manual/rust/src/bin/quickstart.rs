@@ -23,7 +23,7 @@ async fn checkout(ctx: Ctx, cents: u64) -> Result<String> {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let config = Config::new().dir("data").workflow(CHECKOUT.define(checkout)).strict(true);
+    let config = Config::new().dir("data").workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;
     let run = engine.start(CHECKOUT, "order-1", &990).request_id("click-1").await?;
     println!("{}", run.result().await?);

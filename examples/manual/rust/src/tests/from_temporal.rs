@@ -18,7 +18,7 @@ async fn the_recipes_survive_a_crash() {
         MIRROR.define(mirror),
         DROP_MIRROR.define(drop_mirror),
     ];
-    let config = workflows.into_iter().fold(Config::new().strict(true), Config::workflow);
+    let config = workflows.into_iter().fold(Config::new(), Config::workflow);
     testing::run(config, async |sim| {
         check_reports(sim).await?;
         check_debouncer(sim).await?;
@@ -101,7 +101,7 @@ async fn open_with<F: Future<Output = Result<()>> + Send + 'static>(
         let code = code.clone();
         async move { ctx.step("wait", code, &()).await }
     });
-    let config = Config::new().dir(":memory:").strict(true).setting("drain", drain);
+    let config = Config::new().dir(":memory:").setting("drain", drain);
     Ok((Engine::open(config.workflow(waiting)).await?, events))
 }
 

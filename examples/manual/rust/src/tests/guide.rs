@@ -106,7 +106,7 @@ async fn the_guide() {
         |sim| Box::pin(check_deploy(sim, Build::Patched, Build::Retired, &["paid", "paid"])),
         |sim| Box::pin(check_deploy(sim, Build::First, Build::Renamed, &[])),
     ];
-    let config = workflows.into_iter().fold(Config::new().strict(true), Config::workflow);
+    let config = workflows.into_iter().fold(Config::new(), Config::workflow);
     let mut left = cases.iter();
     testing::run_seeds(config, Faults::default(), 0..cases.len() as u64, async |sim| {
         printed();

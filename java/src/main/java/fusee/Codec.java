@@ -96,7 +96,7 @@ final class Codec {
     private final boolean usesSnapshots;
 
     /** Gets the text of each loss. It may throw, which refuses the value. */
-    private final Consumer<String> reporter;
+    private final Consumer<Losses.Loss> reporter;
 
     /** Records the exceptions in the inputs of steps. It is null in a codec that belongs to no {@link Setup}. */
     volatile Failures failures;
@@ -109,7 +109,7 @@ final class Codec {
     }
 
     /** Makes a codec that shares the mapper and the caches of another, and reports its losses. */
-    Codec(Codec shared, Consumer<String> reporter) {
+    Codec(Codec shared, Consumer<Losses.Loss> reporter) {
         this.reporter = reporter;
         customizer = shared.customizer;
         usesSnapshots = shared.usesSnapshots;
@@ -121,7 +121,7 @@ final class Codec {
     }
 
     private Codec(
-            Consumer<ObjectMapper> customizer, boolean isFormer, boolean usesSnapshots, Consumer<String> reporter) {
+            Consumer<ObjectMapper> customizer, boolean isFormer, boolean usesSnapshots, Consumer<Losses.Loss> reporter) {
         this.customizer = customizer;
         this.reporter = reporter;
         this.usesSnapshots = usesSnapshots;
@@ -362,7 +362,7 @@ final class Codec {
             throw new EncodeException(
                     "cannot store a " + type.getTypeName() + ", because the value" + difference, null);
         }
-        losses.texts().forEach(reporter);
+        losses.found().forEach(reporter);
         return json;
     }
 
@@ -406,7 +406,7 @@ final class Codec {
             } catch (IOException | RuntimeException | StackOverflowError e) {
                 return json; // Its reader must have another class.
             }
-            losses.texts().forEach(reporter);
+            losses.found().forEach(reporter);
         }
         return json;
     }

@@ -7,7 +7,6 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** Passes the SDK's warnings to the host, which decides what each code does, counts it and logs it once. */
 final class Diagnostics {
-    private static final String LOSSY_VALUE = "lossy-value";
     private static final int LOGGED_MAX = 1000;
 
     /** It is null for a client over HTTP. */
@@ -36,7 +35,9 @@ final class Diagnostics {
      * Reports a value whose copy differs from it. As an error, that holds the caller's run. Outside workflow code, whose
      * replay must not depend on a setting, it also refuses the value.
      */
-    void reportLoss(String text) {
+    void reportLoss(Losses.Loss loss) {
+        String code = loss.code();
+        String text = loss.text();
         Execution execution = Execution.CURRENT.get();
         Session open = session;
         if (open == null || !open.hasDiagnostics) {
@@ -44,15 +45,15 @@ final class Diagnostics {
                 logged.clear();
             }
             if (logged.add(text)) {
-                log(LOSSY_VALUE, text);
+                log(code, text);
             }
         } else if (execution == null || execution.isAnswering()) {
-            send(LOSSY_VALUE, text);
+            send(code, text);
         } else {
-            execution.warn(LOSSY_VALUE, text);
+            execution.warn(code, text);
         }
-        if (execution == null && actionOf(LOSSY_VALUE).equals("error")) {
-            throw new EncodeException(text + " [" + LOSSY_VALUE + "]", null);
+        if (execution == null && actionOf(code).equals("error")) {
+            throw new EncodeException(text + " [" + code + "]", null);
         }
     }
 

@@ -191,13 +191,13 @@ public final class Engine extends Client implements AutoCloseable {
 
         /**
          * Makes an error of each diagnostic that can mean a wrong result. The engine then holds the run, or refuses the
-         * call or the opening. It is off by default. {@link TestEngine} uses it too.
+         * call or the opening. It is on by default. {@link TestEngine} uses it too.
          */
         public Builder strict(boolean isStrict) {
             return setting("strict", isStrict);
         }
 
-        /** Gives this build no work until it has replayed a sample of the open runs. It is off by default. */
+        /** Gives this build no work until it has replayed a sample of the open runs. Replicas and workers do by default. */
         public Builder deployCheck(boolean isChecked) {
             return setting("deploy_check", isChecked);
         }

@@ -17,6 +17,7 @@ import java.util.stream.Stream;
 
 /** The state of one comparison: the losses that do not stop a value from being stored, for {@code lossy-value}. */
 final class Losses {
+    private static final String LOSSY_VALUE = "lossy-value";
     private static final int LOSSES_MAX = 10;
 
     /** A row of JDBC has the classes of its driver under Object, and Kotlin's own are like those of the JDK. */
@@ -30,22 +31,25 @@ final class Losses {
     Field field;
 
     private final Type type;
-    private Set<String> texts = Set.of();
+    private Set<Loss> found = Set.of();
 
     Losses(Type type) {
         this.type = type;
     }
 
-    /** Returns a text for each loss. It has none of the data. */
-    Set<String> texts() {
-        return texts;
+    /** The code of a diagnostic, and a text that has none of the data. */
+    record Loss(String code, String text) {}
+
+    Set<Loss> found() {
+        return found;
     }
 
     /** Notes that the copy has the data of a value, but another class. */
     void addClass(Object value, Object copy) {
         Class<?> lost = value instanceof Enum<?> constant ? constant.getDeclaringClass() : value.getClass();
         if (isOfUser(lost) && !onlyInitializes(lost, copy)) {
-            add("a " + lost.getName() + " would come back as "
+            boolean isUndeclared = copy != null && copy.getClass().getName().startsWith("java.");
+            add(isUndeclared ? "lost-class" : LOSSY_VALUE, "a " + lost.getName() + " would come back as "
                     + (copy == null ? "null" : "a " + copy.getClass().getName())
                     + "; declare its exact class, or give the declared type @JsonTypeInfo and @JsonSubTypes");
         }
@@ -54,19 +58,19 @@ final class Losses {
     /** Notes that the copy lacks the value of a field. */
     void addField(Field lost, String remedy) {
         if (isOfUser(lost.getDeclaringClass())) {
-            add("the field " + nameOf(lost) + " would be lost; " + remedy + ", or mark the field @JsonIgnore");
+            add(LOSSY_VALUE, "the field " + nameOf(lost) + " would be lost; " + remedy + ", or mark the field @JsonIgnore");
         }
     }
 
     /** Notes a difference that would refuse a value with a declared type. */
     void addDifference(String difference) {
-        add("the value" + difference.replaceAll("\\[\\d+]", "[]"));
+        add(LOSSY_VALUE, "the value" + difference.replaceAll("\\[\\d+]", "[]"));
     }
 
-    private void add(String loss) {
-        if (texts.size() < LOSSES_MAX && (field == null || !hasOwnEncoding(field))) {
-            texts = new LinkedHashSet<>(texts);
-            texts.add("in " + (field == null ? "a stored " + type.getTypeName() : nameOf(field)) + ", " + loss);
+    private void add(String code, String loss) {
+        if (found.size() < LOSSES_MAX && (field == null || !hasOwnEncoding(field))) {
+            found = new LinkedHashSet<>(found);
+            found.add(new Loss(code, "in " + (field == null ? "a stored " + type.getTypeName() : nameOf(field)) + ", " + loss));
         }
     }
 

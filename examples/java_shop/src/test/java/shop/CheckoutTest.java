@@ -18,7 +18,7 @@ class CheckoutTest {
     @CsvSource({"during-the-charge, PT0.5S", "during-the-review, PT1.5S"})
     void aCancelledOrderIsRefunded(String id, Duration delay) {
         var checkout = new Checkout(new Payments(""));
-        var builder = Engine.builder().strict(true).workflow(Checkout.WORKFLOW, checkout);
+        var builder = Engine.builder().workflow(Checkout.WORKFLOW, checkout);
         try (var engine = TestEngine.open(builder)) {
             engine.stub("charge", Payment.class, payment -> {
                 engine.skip(Duration.ofSeconds(1));

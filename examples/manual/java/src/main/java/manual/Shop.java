@@ -28,7 +28,7 @@ public class Shop {
     // end replay/workflow
 
     public static void main(String[] args) {
-        var builder = Engine.builder().directory(Path.of("data")).strict(true);
+        var builder = Engine.builder().directory(Path.of("data"));
         try (Engine engine = builder.workflow(CHECKOUT, Shop::checkout).open()) {
             var once = new StartOptions().withRequestId("click-1");
             System.out.println(engine.start(CHECKOUT, "order-1", 990, once).result());

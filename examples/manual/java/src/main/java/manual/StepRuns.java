@@ -39,7 +39,7 @@ class StepRuns {
     }
 
     Engine open(Path directory) {
-        var builder = Engine.builder().directory(directory).strict(true);
+        var builder = Engine.builder().directory(directory);
         builder = builder.workflow(SCAN, this::scan).workflow(JOB, StepRuns::job);
         Engine engine = builder.open();
         opened.complete(engine);

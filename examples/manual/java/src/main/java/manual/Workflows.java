@@ -37,7 +37,7 @@ class Workflows {
 
     static void start(Path directory) {
         // begin workflows/start
-        var builder = Engine.builder().directory(directory).strict(true);
+        var builder = Engine.builder().directory(directory);
         try (Engine engine = builder.workflow(CHECKOUT, Workflows::checkout).open()) {
             Run<String> run = engine.start(CHECKOUT, "order-1", new Order("tea", 990));
             System.out.println(run.result());

@@ -110,7 +110,6 @@ class EditsTest {
     private Engine.Builder build(boolean isNew) {
         return Engine.builder()
                 .directory(folder)
-                .strict(true)
                 .setting("build", isNew ? "new" : "old");
     }
 

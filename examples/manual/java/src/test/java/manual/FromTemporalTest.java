@@ -51,7 +51,6 @@ class FromTemporalTest {
     @BeforeAll
     static void open() {
         engine = TestEngine.open(Engine.builder()
-                .strict(true)
                 .workflow(PAYMENT, FromTemporal::payment)
                 .workflow(DEBOUNCER, FromTemporal::debouncer)
                 .workflow(MANAGER, FromTemporal::manager)
@@ -156,7 +155,6 @@ class FromTemporalTest {
         });
         return Engine.builder()
                 .inMemory()
-                .strict(true)
                 .setting("drain", drain)
                 .workflow(WAITING, (ctx, input) -> ctx.step("wait", step, input))
                 .open();

@@ -72,7 +72,6 @@ class GuideTest {
     @BeforeAll
     static void open() {
         engine = TestEngine.open(Engine.builder()
-                .strict(true)
                 .workflow(Cancellation.PURCHASE, Cancellation::purchase)
                 .workflow(Cancellation.RENTAL, Cancellation::rental)
                 .workflow(Children.PARCEL, Children::parcel)

@@ -24,7 +24,7 @@ class TestingTest {
     // begin testing/stub
     @Test
     void anOrderIsChargedAndShipped() {
-        var builder = Engine.builder().strict(true).workflow(CHECKOUT, Workflows::checkout);
+        var builder = Engine.builder().workflow(CHECKOUT, Workflows::checkout);
         try (var engine = TestEngine.open(builder)) {
             engine.stub("charge", Integer.class, cents -> "payment-1");
             Run<String> run = engine.start(CHECKOUT, "order-1", new Order("tea", 990));
@@ -37,7 +37,7 @@ class TestingTest {
     // begin testing/time
     @Test
     void anExpenseExpires() {
-        var builder = Engine.builder().strict(true).workflow(EXPENSE, Messages::expense);
+        var builder = Engine.builder().workflow(EXPENSE, Messages::expense);
         try (var engine = TestEngine.open(builder)) {
             Run<String> run = engine.start(EXPENSE, "expense-1", null);
             engine.skip(Duration.ofDays(4));
@@ -49,7 +49,7 @@ class TestingTest {
     // begin testing/crash
     @Test
     void aRentalIsRefundedAfterACrash() {
-        var builder = Engine.builder().strict(true).workflow(RENTAL, Cancellation::rental);
+        var builder = Engine.builder().workflow(RENTAL, Cancellation::rental);
         try (var engine = TestEngine.open(builder)) {
             engine.stub("refund", String.class, payment -> null);
             Run<Void> run = engine.start(RENTAL, "rental-1", 990);
@@ -65,7 +65,7 @@ class TestingTest {
     // begin testing/seeds
     @Test
     void anOrderIsChargedOnce() {
-        var builder = Engine.builder().strict(true).workflow(CHECKOUT, Workflows::checkout);
+        var builder = Engine.builder().workflow(CHECKOUT, Workflows::checkout);
         TestEngine.forSeeds(builder, TestEngine.Faults.crashes(0.2), 10, engine -> {
             engine.stub("charge", Integer.class, cents -> "payment-1");
             engine.start(CHECKOUT, "order-1", new Order("tea", 990)).result();
