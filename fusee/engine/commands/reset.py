@@ -68,7 +68,7 @@ _NAMED_MAX = 10
 
 _INPUT_HOLDS = (
     *("moved-input", "diagnostic:moved-input", "diagnostic:reordered-calls"),
-    *("diagnostic:changed-input", "diagnostic:changed-by-deploy", "diagnostic:changed-fields"),
+    *("diagnostic:changed-input", "diagnostic:changed-by-deploy", "diagnostic:changed-loop"),
 )
 
 
