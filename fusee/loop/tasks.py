@@ -131,9 +131,11 @@ class WorkflowTask(asyncio.Task[T]):
         loop: WorkflowLoop,
         name: str | None = None,
         context: Context | None = None,
+        eager_start: bool | None = None,
     ) -> None:
         self.number = number = loop.created = loop.created + 1
-        _task_init(self, coro, loop=loop, name=name or f"Task-{number}", context=context)
+        name = name or f"Task-{number}"
+        _task_init(self, coro, loop=loop, name=name, context=context, eager_start=eager_start)
 
     def __hash__(self) -> int:
         return self.number

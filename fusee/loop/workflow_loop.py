@@ -17,6 +17,7 @@ from __future__ import annotations
 import math
 from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
+from bisect import insort
 from collections import Counter, deque
 from contextvars import copy_context
 from functools import cached_property
@@ -24,6 +25,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.loop.asyncgens import CLOSING, AsyncGens
 from fusee.loop.current_loop import swap_current_task
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
@@ -287,8 +289,10 @@ class WorkflowLoop(IllegalCalls):
         eager_start: bool | None = None,
     ) -> WorkflowTask[T]:
         """Start a task. The run keeps it alive until it is done, even if the caller drops it."""
-        if eager_start:
-            refuse("an eager task", "the order of operations would depend on the Python version")
+        if eager_start and write_level() < FormatLevel.NEWER_VALUES:  # It may have caught this.
+            refuse(
+                "an eager task", "this run started below format level 9, so leave out eager_start"
+            )
         if isinstance(coro, OperationFuture):
             return task_of(coro, self, name, context)
         if self.evicting:
@@ -296,13 +300,16 @@ class WorkflowLoop(IllegalCalls):
             if self._closed:
                 raise RuntimeError("cannot create a task: the run has ended")
             return cast("WorkflowTask[T]", self.evicted_call())
-        task = WorkflowTask(coro, self, None if name is None else str(name), context)
         tasks = self.tasks
         # Prune when the list has doubled. A done callback would add about 0.45 µs to each task.
         if len(tasks) >= self._tasks_prune_at:
             tasks[:] = [other for other in tasks if not other.done()]
             self._tasks_prune_at = max(_TASKS_PRUNE_FIRST, 2 * len(tasks))
-        tasks.append(task)
+        task = WorkflowTask(coro, self, None if name is None else str(name), context, eager_start)
+        if eager_start:  # Its first step may have started tasks, and the list is in their order.
+            insort(tasks, task, key=hash)
+        else:
+            tasks.append(task)
         return task
 
     def get_task_factory(self) -> None:

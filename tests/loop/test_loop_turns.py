@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from fusee.base.errors import IllegalInWorkflow
+from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.loop.workflow_loop import WorkflowLoop
 from tests.support.fakes.loop_host import ManualHost, Run, finish, this_loop
 
@@ -263,11 +264,33 @@ def test_another_thread_cannot_reach_into_a_run() -> None:
     run.finish()
 
 
-def test_eager_tasks_are_refused() -> None:
+def test_an_eager_task_runs_at_once_until_it_waits() -> None:
+    order = []
+
+    async def child(name: str, *children: str) -> None:
+        order.append(name)
+        async with asyncio.TaskGroup() as group:
+            for one in children:
+                group.create_task(child(one), eager_start=True)
+            await asyncio.sleep(0)
+        order.append(name.upper())
+
+    async def main() -> None:
+        task = asyncio.create_task(child("a", "b"), eager_start=True)
+        order.append("main")
+        assert this_loop().tasks == sorted(this_loop().tasks, key=hash)
+        await task
+
+    finish(main())
+
+    assert order == ["a", "b", "main", "B", "A"]
+
+
+def test_an_older_run_still_has_an_eager_task_refused() -> None:
     async def main() -> None:
         sleeping = asyncio.sleep(0)
-        with pytest.raises(IllegalInWorkflow):
+        with pytest.raises(IllegalInWorkflow, match="below format level 9"):
             this_loop().create_task(sleeping, eager_start=True)
         await this_loop().create_task(sleeping, eager_start=False)
 
-    finish(main())
+    call_at_level(FormatLevel.NEWER_VALUES - 1, finish, main())

@@ -12,7 +12,16 @@ from contextlib import suppress
 from functools import lru_cache
 from operator import eq
 from types import UnionType
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Union, get_args, get_origin
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Literal,
+    NamedTuple,
+    NoExtraItems,
+    Union,
+    get_args,
+    get_origin,
+)
 
 import msgspec
 
@@ -142,6 +151,8 @@ class Adaptation:
             else:
                 members[key] = self._adapt(field.annotation, raw[key], place)
                 unknown.pop(key, None)
+        if hints.is_typed_dict(cls) and hints.extra_items_of(cls) is not NoExtraItems:
+            return members  # Its other keys are data.
         for key, field in list(missing.items()):
             if len(old := [one for one in unknown if _spelling(one) in field.spellings]) == 1:
                 del missing[key], unknown[old[0]]

@@ -21,6 +21,7 @@ from fusee.record.codec.exact import (
     split_details,
     with_details,
     writes_exactly,
+    writes_newer_values,
     writes_ordinary_values,
 )
 from fusee.record.codec.layouts import (
@@ -31,7 +32,7 @@ from fusee.record.codec.layouts import (
     stored_names,
     with_names,
 )
-from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, class_of, describe
+from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, class_of, describe, frozen
 from fusee.record.codec.scalars import (
     NUMBER,
     Choice,
@@ -220,7 +221,9 @@ class TuplePlan(Plan):
 
 
 def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
-    """Return the dict that an instance of a subclass of dict stands for. Raises `PlanError`."""
+    """Return the dict that a `frozendict` or a subclass of dict stands for. Raises `PlanError`."""
+    if class_of(value) is frozendict and writes_newer_values():
+        return dict(value)
     if not isinstance(value, dict):
         return cast("dict[Any, Any]", plan.converted(value))
     members = cast("dict[Any, Any]", value)
@@ -247,7 +250,7 @@ def with_keys(plan: Plan, keys: Iterable[Any], lowered_values: list[Any]) -> Any
 
 def _key_text(lowered: Any) -> str:
     plain = plain_tree(msgspec.json.decode(write(lowered)))
-    if kind_of(plain) == "object":
+    if kind_of(plain) == "object" and KEY in plain:
         plain = plain[KEY][-1]
     return plain if isinstance(plain, str) else write(plain).decode()
 
@@ -386,6 +389,22 @@ class DictPlan(Plan):
         return self.key.lift(text)
 
 
+class FrozenDictPlan(DictPlan):
+    """A `frozendict`, which is written like a dict."""
+
+    __slots__ = ()
+
+    def lower(self, value: Any) -> Any:
+        if class_of(value) is frozendict:
+            return super().lower(dict(value))
+        if not is_converting.get():
+            raise self.mismatch(value)
+        return super().lower(value)
+
+    def lift(self, raw: Any) -> Any:
+        return frozen(super().lift(raw))
+
+
 class UnionPlan(Plan):
     """A union, whose members differ in their kind of JSON, their tag or their fields."""
 
@@ -393,8 +412,11 @@ class UnionPlan(Plan):
 
     def __init__(self, label: str, members: Sequence[Plan]) -> None:
         super().__init__(label, frozenset[str]().union(*(m.kinds for m in members)))
-        # Try `int` before `float`, which also accepts an int.
-        self.members = tuple(sorted(members, key=lambda m: m.kinds == NUMBER))
+        # Try `int` before `float`, which also accepts an int. The extra items of a TypedDict may
+        # have the required keys of another class.
+        self.members = tuple(
+            sorted(members, key=lambda m: (m.kinds == NUMBER, not hasattr(m, "extra_hint")))
+        )
         self.plain = frozenset[type]().union(*(m.plain for m in self.members))
         readers = {kind: [m for m in self.members if kind in m.kinds] for kind in self.kinds}
         self.by_kind = {kind: (plans[:-1], plans[-1]) for kind, plans in readers.items()}

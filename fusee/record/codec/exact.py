@@ -31,6 +31,9 @@ WHOLE_MARK = b'"whole":true}]}'
 """Every payload that holds that detail contains these bytes, because it is written last."""
 MEMBER, MEMBERS, NAMES = LAYOUT_KEYS = "member", "members", "names"
 """The details that name what the JSON has only as a number or a position (see `layouts`)."""
+FROZEN, SENTINEL = "frozen", "sentinel"
+"""The details of a `frozendict` without annotation, and of a `sentinel`."""
+FROZEN_MARK = b'"frozen":true}]}'
 SMALL_PATCH_BYTES = 1024
 """Up to this size, the patch of a model replaces a container instead of correcting its items."""
 _DOLLAR = ord("$")
@@ -64,6 +67,11 @@ def writes_exactly() -> bool:
 def writes_ordinary_values() -> bool:
     """Return whether the caller's format level stores the values that level 7 has added."""
     return write_level() >= FormatLevel.ORDINARY_VALUES
+
+
+def writes_newer_values() -> bool:
+    """Return whether the caller's format level stores the values that Python 3.15 has added."""
+    return write_level() >= FormatLevel.NEWER_VALUES
 
 
 def require_ordinary_values(refusal: str) -> None:

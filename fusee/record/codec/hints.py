@@ -106,6 +106,23 @@ def is_typed_dict(cls: Any) -> bool:
     return hasattr(cls, "__required_keys__") and isinstance(cls, type) and issubclass(cls, dict)
 
 
+def extra_items_of(annotation: Any) -> Any:
+    """Return the annotation of a TypedDict's `extra_items`, or `NoExtraItems` if it takes none."""
+    cls = get_origin(annotation) or annotation
+    given = dict(zip(getattr(cls, "__parameters__", ()), get_args(annotation), strict=False))
+    hint = getattr(cls, "__extra_items__", typing.NoExtraItems)
+    if hint is not typing.NoExtraItems:
+        is_closed = hint in (typing.Never, typing.NoReturn)
+        return typing.NoExtraItems if is_closed else substitute(_resolved(hint, cls), given)
+    # The attribute is not inherited, although its meaning is.
+    for base in () if getattr(cls, "__closed__", None) else getattr(cls, "__orig_bases__", ()):
+        if is_typed_dict(get_origin(base) or base):
+            hint = extra_items_of(substitute(base, given))
+        if hint is not typing.NoExtraItems:
+            break
+    return hint
+
+
 def is_dataclass(cls: Any) -> bool:
     """Return whether `cls` is a standard dataclass."""
     return isinstance(cls, type) and dataclasses.is_dataclass(cls)

@@ -18,11 +18,12 @@ from fusee.record.codec.containers import DictPlan, ListPlan, SetPlan, TuplePlan
 from fusee.record.codec.converters import Converter
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.model_schemas import schemas_of
-from fusee.record.codec.objects import ObjectPlan, StructPlan
+from fusee.record.codec.objects import ExtraItemsPlan, ObjectPlan, StructPlan
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.pydantic_models import AdapterPlan, ModelPlan
 from fusee.record.codec.scalars import Choice, EnumScalar, Scalar, TextForm, write
 from fusee.record.codec.schema_definitions import Definitions, Schema
+from fusee.record.codec.sentinels import SentinelPlan
 from fusee.record.codec.subclasses import SubclassPlan
 
 if TYPE_CHECKING:
@@ -101,8 +102,12 @@ class _Drafter:
                 schema = _array(list(map(self.schema_of, plan.items)), 0)
             case DictPlan():
                 schema = {"type": "object", "additionalProperties": self.schema_of(plan.value)}
-            case UnionPlan():
-                schema = {"anyOf": list(map(self.schema_of, plan.members))}
+            case SentinelPlan():
+                schema = {"type": "null"}
+            case UnionPlan():  # Plain JSON cannot name a sentinel.
+                members = [m for m in plan.members if not isinstance(m, SentinelPlan)]
+                members = plan.members if self._is_result or not members else members
+                schema = {"anyOf": list(map(self.schema_of, members))}
             case Converter() | SubclassPlan():
                 schema = self.schema_of(plan.children()[0])
             case ObjectPlan() | TuplePlan():
@@ -130,6 +135,7 @@ class _Drafter:
         if isinstance(plan, TuplePlan):
             return _array(members, len(plan.defaults))
         assert isinstance(plan, ObjectPlan), plan
+        extra = {"additionalProperties": members.pop()} if isinstance(plan, ExtraItemsPlan) else {}
         properties = dict(zip((field.key for field in plan.fields), members, strict=True))
         required = [field.key for field in plan.fields if field.required]
         if isinstance(plan, StructPlan):
@@ -138,7 +144,7 @@ class _Drafter:
                 required.insert(0, plan.config.tag_field)
             if plan.config.array_like:
                 return _array(list(properties.values()), len(properties) - len(required))
-        return {"type": "object", "properties": properties, "required": required}
+        return {"type": "object", "properties": properties, "required": required, **extra}
 
     def _pydantic(self, plan: ModelPlan | AdapterPlan) -> Schema:
         key = plan.cls if isinstance(plan, ModelPlan) else plan

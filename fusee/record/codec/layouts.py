@@ -13,13 +13,11 @@ from __future__ import annotations
 
 import sys
 from enum import Enum, Flag
-from functools import reduce
-from operator import or_
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec.exact import KEY, MEMBER, NAMES, split_details, with_details
-from fusee.record.codec.plan import PlanError
+from fusee.record.codec.plan import PlanError, class_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -50,7 +48,7 @@ def member_name(value: Any) -> str | None:
     if not (is_numbered(value) and writes_layouts()):
         return None
     name: str | None = value._name_
-    known = type(value).__members__
+    known = class_of(value).__members__
     is_named = name is not None and (name in known or known.keys() >= set(name.split("|")))
     return name if is_named else None
 
@@ -84,7 +82,10 @@ def member_named(cls: type[Enum], name: str) -> Any:
             f"enum {cls.__qualname__} no longer has the stored member {missing[0]:.80}; add it"
             " again, or as an alias if you have renamed it"
         )
-    return reduce(or_, (known[part] for part in parts))
+    member: Any = known[parts[0]]
+    for part in parts[1:]:
+        member |= known[part]
+    return member
 
 
 # ---------------------------------------------------------------- positional fields

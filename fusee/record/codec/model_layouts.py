@@ -26,7 +26,7 @@ from fusee.record.codec.layouts import (
     names_of,
     writes_layouts,
 )
-from fusee.record.codec.plan import PlanError, class_of
+from fusee.record.codec.plan import PlanError, class_of, frozen
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -87,7 +87,7 @@ def _parts(values: Iterable[Any]) -> Iterator[Any]:
         elif issubclass(cls, (dict, frozendict)):
             yield from _parts(value.items())
         elif hints.is_pydantic(cls):
-            yield from _parts(vars(value).values())
+            yield from _parts(value.__dict__.values())
         elif hints.is_dataclass(cls):
             yield from _parts(getattr(value, one.name) for one in dataclasses.fields(value))
 
@@ -141,10 +141,10 @@ def apply_members(copy: Any, listed: _Listed) -> Any:
     if all(item is old for item, old in zip(items, copy, strict=True)):
         return copy
     if issubclass(cls, (set, frozenset)):
-        return cls(items)
+        return class_of(copy)(items)
     pairs = list(zip(items, copy.values(), strict=True))
     if cls is frozendict:
-        return cls(pairs)
+        return frozen(pairs)
     copy.clear()  # A `defaultdict` keeps its factory.
     for key, item in pairs:
         copy[key] = item
@@ -182,7 +182,7 @@ def _check(part: Any, listed: _Listed) -> None:
             raise _moved(f"the numbers of enum {type(part).__qualname__}")
     elif names := _names(part):
         stored = [name for number, name in listed if number is None]
-        if names not in stored and any(has_moved(one.split(), part._fields) for one in stored):
+        if names not in stored and any(has_moved(one.split(), names.split()) for one in stored):
             raise _moved(f"the order of the fields of {type(part).__qualname__}")
 
 

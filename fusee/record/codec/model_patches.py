@@ -42,6 +42,7 @@ from fusee.record.codec.exact import (
     SMALL_PATCH_BYTES,
     other_details,
     without_ordinary_values,
+    writes_newer_values,
 )
 from fusee.record.codec.extra_attributes import (
     extra_attributes,
@@ -50,7 +51,7 @@ from fusee.record.codec.extra_attributes import (
     read_attribute,
 )
 from fusee.record.codec.losses import report_attributes, report_undeclared, slot_values, slots_of
-from fusee.record.codec.plan import SCALARS, Plan, PlanError, class_of, describe
+from fusee.record.codec.plan import SCALARS, Plan, PlanError, class_of, describe, frozen
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
 from fusee.record.codec.zones import zone_details
@@ -94,7 +95,8 @@ class Patcher:
         if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
             items = self._diff_items(range(len(copy)), original, copy)
             return items | model_layouts.names_patch(original)
-        if issubclass(cls, dict) and len(original) == len(copy):
+        is_mapping = issubclass(cls, dict) or (cls is frozendict and writes_newer_values())
+        if is_mapping and len(original) == len(copy):
             if not any(map(self._differ, original, copy)):
                 items = self._diff_items(original, original.values(), copy.values())
                 return items | model_layouts.members_patch(original)
@@ -288,6 +290,8 @@ class Patcher:
 
     def _apply_items(self, copy: Any, patches: Patch) -> Any:
         cls = class_of(copy)
+        if cls is frozendict:
+            return frozen(self._apply_items(dict(copy), patches))
         if not issubclass(cls, (dict, *_SEQUENCES)):
             return copy
         items: Any = list(copy) if issubclass(cls, tuple) else copy

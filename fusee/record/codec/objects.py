@@ -24,11 +24,25 @@ import msgspec
 
 from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
-from fusee.record.codec.exact import WHOLE, split_details, with_details, writes_exactly
+from fusee.record.codec.exact import (
+    WHOLE,
+    split_details,
+    with_details,
+    writes_exactly,
+    writes_newer_values,
+)
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
 from fusee.record.codec.layouts import by_stored_name, has_moved, names_of, stored_names, with_names
 from fusee.record.codec.losses import report_attributes, slot_values, slots_of
-from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
+from fusee.record.codec.plan import (
+    JsonSource,
+    Plan,
+    PlanError,
+    TypeMismatch,
+    class_of,
+    describe,
+    json_source,
+)
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
 from fusee.record.codec.tags import ANY, EXACT_ANY
 from fusee.record.codec.varying_defaults import diagnose
@@ -395,6 +409,51 @@ class TypedDictPlan(ObjectPlan):
     def lift(self, raw: Any) -> Any:
         values = self._lift_fields(raw)
         return {key: values[key] for key in as_object(raw, self.label) if key in values}
+
+
+class ExtraItemsPlan(TypedDictPlan):
+    """A TypedDict with `extra_items`, whose other keys have values of one annotation."""
+
+    __slots__ = ("extra", "extra_hint")
+
+    def __init__(self, label: str, cls: Any, extra_hint: Any) -> None:
+        super().__init__(label, cls)
+        self.native = False  # msgspec would drop them.
+        self.extra_hint = extra_hint
+        self.extra: Plan = ANY
+        """The builder sets the plan of `extra_hint`, which may refer to this class."""
+
+    def children(self) -> tuple[Plan, ...]:
+        return (*self.plans, self.extra)
+
+    def lower(self, value: Any) -> Any:
+        if not writes_newer_values():
+            return super().lower(value)
+        members: dict[Any, Any] = value if class_of(value) is dict else plain_dict(self, value)
+        declared = super().lower({key: members[key] for key in self.names if key in members})
+        out: dict[str, Any] = {}
+        for key, item in members.items():
+            if type(key) is not str:
+                raise TypeMismatch(f"the key {key!r:.80} of {self.label} is not a str")
+            try:
+                out[key] = declared[key] if key in declared else self.extra.lower(item)
+            except PlanError as error:
+                raise error.at(f"[{key!r:.80}]") from None
+        # A user's dict that looks like a tag is wrapped in one, which the reader takes off.
+        return out if split_details(out)[1] is None else with_details(out, {})
+
+    def lift(self, raw: Any) -> Any:
+        values = self._lift_fields(raw)
+        out: dict[str, Any] = {}
+        for key, item in as_object(raw, self.label).items():
+            try:
+                out[key] = values[key] if key in values else self.extra.lift(item)
+            except PlanError as error:
+                raise error.at(f"[{key!r:.80}]") from None
+        return out
+
+    def _check_keys(self, keys: Set[str]) -> None:
+        """Accept every key."""
 
 
 def _copy_of(item: Any) -> Any:

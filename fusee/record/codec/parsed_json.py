@@ -86,7 +86,7 @@ def _type_of(plan: Plan, depth: int) -> Any:
         return reduce(_union, (*_SCALARS.values(), *containers))
     if isinstance(plan, ListPlan):
         return GenericAlias(tuple, (_type_of(plan.item, depth - 1), ...))
-    if isinstance(plan, DictPlan):
+    if type(plan) is DictPlan:
         require(plan.takes_any_text)
         return GenericAlias(dict, (str, _type_of(plan.value, depth - 1)))
     if isinstance(plan, UnionPlan):

@@ -206,6 +206,11 @@ def class_of(value: Any) -> type[Any]:
     return cast("type[Any]", type(value))
 
 
+def frozen(items: Any) -> Any:
+    """Return a `frozendict`. Type checkers do not know the arguments of its constructor yet."""
+    return cast("Any", frozendict)(items)
+
+
 def class_name(cls: type) -> str:
     """Return the name under which a class is recorded: "module:qualname"."""
     module = cls.__module__

@@ -442,7 +442,7 @@ def _simplify(value: Any) -> Any:
     """Return a dump in Python mode as JSON values, except for what JSON cannot hold."""
     cls = class_of(value)
     to_json = import_module("pydantic_core").to_jsonable_python
-    if issubclass(cls, dict):
+    if issubclass(cls, (dict, frozendict)):
         keys = to_json(dict.fromkeys(value))
         return dict(zip(keys, map(_simplify, value.values()), strict=True))
     if issubclass(cls, (list, tuple, deque)):
@@ -482,7 +482,7 @@ def _settle(value: Any, written: Any, nested: list[Any]) -> Any:
             items.sort(key=write)
             nested += filter(_has_set, value)
         return items
-    elif isinstance(written, dict) and issubclass(cls, dict):
+    elif isinstance(written, dict) and issubclass(cls, (dict, frozendict)):
         members = cast("dict[str, Any]", written)
         items = _settle_items(members, value.values(), members.values(), nested)
         return dict(zip(members, items, strict=False))

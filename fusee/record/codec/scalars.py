@@ -28,6 +28,7 @@ import msgspec
 from fusee.record.codec.converters import SAFE_STRINGS, from_numpy, restore_safe_string
 from fusee.record.codec.equivalents import public_attributes
 from fusee.record.codec.exact import (
+    SENTINEL,
     require_ordinary_values,
     split_details,
     with_details,
@@ -392,7 +393,7 @@ class Choice(Plan):
         raw, name = stored_member(raw)
         if name is not None and self.is_numbered:
             for value in filter(is_numbered, self.values):
-                if type(value).__members__.get(name) is value or value._name_ == name:
+                if class_of(value).__members__.get(name) is value or value._name_ == name:
                     return value
             raise PlanError(f"expected {self.label}, got the member {name:.80}")
         for value, written in zip(self.values, self.written, strict=True):
@@ -447,6 +448,8 @@ _KINDS: dict[type, str] = {
 def kind_of(raw: Any) -> str:
     """Return the kind of a decoded JSON value, such as "int" or "array"."""
     plain, details = split_details(raw)
+    if details and SENTINEL in details:
+        return SENTINEL
     return "float" if details and "float" in details else _KINDS.get(class_of(plain), "object")
 
 

@@ -22,7 +22,15 @@ import msgspec
 
 from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
 from fusee.record.codec import hints
-from fusee.record.codec.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
+from fusee.record.codec.containers import (
+    OBJECT,
+    DictPlan,
+    FrozenDictPlan,
+    ListPlan,
+    SetPlan,
+    TuplePlan,
+    UnionPlan,
+)
 from fusee.record.codec.converters import Converter, converter_for, plain_class
 from fusee.record.codec.layouts import (
     is_numbered,
@@ -32,7 +40,7 @@ from fusee.record.codec.layouts import (
     with_member,
 )
 from fusee.record.codec.model_patches import Patcher, field_names
-from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
+from fusee.record.codec.objects import ExtraItemsPlan, ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import (
     CONTEXT_REFUSAL,
     NOTHING,
@@ -54,6 +62,7 @@ from fusee.record.codec.scalars import (
     read_text_form,
     write,
 )
+from fusee.record.codec.sentinels import SentinelPlan
 from fusee.record.codec.subclasses import SubclassPlan
 from fusee.record.codec.tags import ANY, AnyPlan, register_class
 
@@ -70,7 +79,7 @@ _SETS: dict[Any, tuple[type, tuple[type, ...]]] = {
     cabc.Set: (set, (set, frozenset)),
     cabc.MutableSet: (set, (set,)),
 }
-_DICTS = (dict, cabc.Mapping, cabc.MutableMapping)
+_DICTS = (dict, frozendict, cabc.Mapping, cabc.MutableMapping)
 _INSTEAD: dict[Any, str] = {
     collections.deque: "list",
     collections.defaultdict: "dict",
@@ -252,6 +261,9 @@ def _build_type(annotation: Any, state: _BuildState) -> Plan:
         return SCALAR_PLANS[str]
     if isinstance(annotation, type) and annotation in SCALAR_PLANS:
         return SCALAR_PLANS[annotation]
+    if isinstance(annotation, sentinel):
+        state.require_level_3(annotation)
+        return SentinelPlan(annotation)
     origin = get_origin(annotation) or annotation
     args = get_args(annotation)
     if origin in (Union, types.UnionType):
@@ -284,7 +296,10 @@ def _build_container(
         return SetPlan(label, _item(args, state), base, accepted)
     if origin in _DICTS:
         key, value = args or (Any, Any)
-        return _build_dict(label, key, _build(value, state), state)
+        if origin is frozendict:
+            state.require_level_3(annotation)
+        kind = FrozenDictPlan if origin is frozendict else DictPlan
+        return _build_dict(kind, label, key, _build(value, state), state)
     if origin is tuple:
         if annotation is tuple or args[-1:] == (Ellipsis,):
             return ListPlan(label, _item(args, state), tuple, (tuple,))
@@ -298,10 +313,12 @@ def _item(args: tuple[Any, ...], state: _BuildState) -> Plan:
     return _build(args[0], state) if args else ANY
 
 
-def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
+def _build_dict(
+    kind: type[DictPlan], label: str, key: Any, value: Plan, state: _BuildState
+) -> Plan:
     plan = _build(key, state)
     if isinstance(plan, AnyPlan) or (isinstance(plan, Scalar) and plan.base is str):
-        by_text = DictPlan(label, SCALAR_PLANS[str], None, value)
+        by_text = kind(label, SCALAR_PLANS[str], None, value)
         by_text.takes_any_text = not plan.constrained
         by_text.untyped_keys = plan if isinstance(plan, AnyPlan) else None
         return by_text
@@ -309,7 +326,7 @@ def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
     is_key = isinstance(plan, (Scalar, EnumScalar, Choice)) and plan.native
     if not (one_kind and is_key):
         raise PlanError(f"{label}: a {plan.label} cannot be a key in JSON; use a list of pairs")
-    return DictPlan(label, plan, key, value)
+    return kind(label, plan, key, value)
 
 
 def _build_class(annotation: Any, origin: type[Any], state: _BuildState) -> Plan:
@@ -335,6 +352,8 @@ def _build_class(annotation: Any, origin: type[Any], state: _BuildState) -> Plan
         if not typing.is_typeddict(origin):  # It comes from typing_extensions.
             state.require_level_3(annotation)
         plan = TypedDictPlan(label, origin)
+        if (extra := hints.extra_items_of(annotation)) is not typing.NoExtraItems:
+            plan = ExtraItemsPlan(label, origin, extra)
     elif hints.is_dataclass(origin) or hints.is_attrs(origin):
         plan = ObjectPlan(label, origin)
     elif hints.is_for_pydantic(origin):
@@ -375,6 +394,8 @@ def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, state: _BuildState)
             plans.append(_build(field.annotation, state))
         except PlanError as error:
             raise error.at(f".{field.name}") from None
+    if isinstance(plan, ExtraItemsPlan):
+        plan.extra = _build(plan.extra_hint, state)
     if isinstance(plan, ObjectPlan):
         plan.complete(fields, tuple(plans))
     else:
@@ -434,6 +455,8 @@ def _differ_in_shape(one: Plan, other: Plan) -> bool:
         return True  # floats are always written with a point or exponent
     if not common:
         return True
+    if isinstance(one, SentinelPlan) and isinstance(other, SentinelPlan):
+        return one.label != other.label
     if isinstance(one, StructPlan) and isinstance(other, StructPlan):
         a, b = one.config, other.config
         if a.tag is not None and b.tag is not None and a.tag_field == b.tag_field:

@@ -111,7 +111,7 @@ def _build(plan: Plan, *, skips_validators: bool = False) -> _Built:
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
         return _list_of_models(plan)
-    if isinstance(plan, DictPlan) and plan.key_type is None:
+    if type(plan) is DictPlan and plan.key_type is None:
         return _dict_of_models(plan)
     if isinstance(plan, UnionPlan):
         return _union_of_models(plan)
@@ -269,7 +269,7 @@ class _Builder:
                 items = "copies"
             items = items if plan.base is list else f"tuple({items})"
             return plan.base, [*body, f"return {items}"]
-        if isinstance(plan, DictPlan):
+        if type(plan) is DictPlan:
             is_choice = isinstance(plan.key, (Choice, EnumScalar)) and len(plan.key.kinds) == 1
             require(is_choice or plan.key.plain & {str, int, UUID, date})
             keys = f"[{self.copy(plan.key)} for item in value]"

@@ -21,13 +21,18 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from fusee.record.codec import sentinels
 from fusee.record.codec.containers import lift_keys, plain_dict, with_keys
 from fusee.record.codec.converters import SAFE_STRINGS
 from fusee.record.codec.equivalents import containers_for, is_converting
 from fusee.record.codec.exact import (
+    FROZEN,
     KEY,
+    SENTINEL,
     split_details,
+    with_details,
     writes_exactly,
+    writes_newer_values,
     writes_ordinary_values,
 )
 from fusee.record.codec.losses import report_untyped_subclass
@@ -38,6 +43,7 @@ from fusee.record.codec.plan import (
     class_name,
     class_of,
     describe,
+    frozen,
     usual_fix,
 )
 from fusee.record.codec.scalars import (
@@ -118,6 +124,11 @@ class AnyPlan(Plan):
             if cls is not tuple:
                 items.sort(key=write)
             return {KEY: (_ARRAY_NAMES[cls], items)}
+        if cls is frozendict and writes_newer_values():
+            plain, details = split_details(self._lower_dict(dict(value)))
+            return with_details(plain, {**(details or {}), FROZEN: True})
+        if cls is sentinel and writes_newer_values():
+            return sentinels.lower_untyped(value)
         return self._lower_object(value)
 
     def _lower_items(self, value: Any) -> list[Any]:
@@ -229,7 +240,12 @@ class AnyPlan(Plan):
 
     def _lift_exact(self, raw: Any, plain: Any, details: Details) -> Any:
         if "keys" in details:
-            return dict(zip(lift_keys(self, raw), map(self.lift, plain.values()), strict=True))
+            pairs = zip(lift_keys(self, raw), map(self.lift, plain.values()), strict=True)
+            return frozen(pairs) if FROZEN in details else dict(pairs)
+        if FROZEN in details:
+            return frozen(self.lift(plain))
+        if SENTINEL in details:
+            return sentinels.lift_untyped(str(details[SENTINEL]))
         if "float" in details:
             return SCALAR_PLANS[float].lift(raw)
         # It is a safe string, or was written with an annotation.

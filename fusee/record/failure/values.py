@@ -26,6 +26,7 @@ import msgspec
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX, KIB, MIB
 from fusee.record.codec.converters import converter_for
+from fusee.record.codec.exact import writes_newer_values
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
@@ -65,7 +66,12 @@ _DECIMAL_BITS_MAX = 2000
 """Python may refuse to convert a longer int to decimal text."""
 
 _SEQUENCES: dict[str, Any] = {"tuple": tuple, "set": set, "frozenset": frozenset}
-_DICTS: dict[str, Any] = {"dict": dict, "ordereddict": OrderedDict, "counter": Counter}
+_DICTS: dict[str, Any] = {
+    "dict": dict,
+    "frozendict": frozendict,
+    "ordereddict": OrderedDict,
+    "counter": Counter,
+}
 _FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, set, dict, int, float, str)}
 _NUMBERS: dict[str, tuple[Any, tuple[str, ...]]] = {
     "complex": (complex, ("real", "imag")),
@@ -171,8 +177,9 @@ class ValueWriter:
             if is_parameter and is_credential_parameter(name):
                 return MASK
             name = name.lower()
-            if name.endswith("cookies") and type(value) is dict:
-                self._redactor.remember(value)
+            is_frozen = class_of(value) is frozendict and writes_newer_values()
+            if name.endswith("cookies") and (is_frozen or class_of(value) is dict):
+                self._redactor.remember(dict(cast("Any", value)))
                 return {}
             is_masked = redact or self.masks_strings
             if is_masked and name == "netloc" and type(value) is str and "@" in value:
@@ -216,7 +223,7 @@ class ValueWriter:
 
     def _builtin(self, value: Any, cls: type, redact: bool) -> Any:
         """Return the form of a container or a number of the standard library; None for others."""
-        tag = _TAGS.get(cls)
+        tag = _TAGS.get(cls) if cls is not frozendict or writes_newer_values() else None
         if cls is list:
             return self._items(value, redact)
         if tag in _SEQUENCES:

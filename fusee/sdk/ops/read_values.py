@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadError
 from fusee.base.format_levels import FormatLevel
-from fusee.record.codec.exact import without_layouts
+from fusee.record.codec.exact import FROZEN_MARK, without_layouts
 from fusee.record.kinds import ValueRead
 
 if TYPE_CHECKING:
@@ -24,6 +24,8 @@ def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, val
         return
     if machine.history is not None and position <= machine.history.position_last:
         return
+    if machine.facts.format_level < FormatLevel.NEWER_VALUES and FROZEN_MARK in sent:
+        return  # Its step has stored a `frozendict`, which the run itself would write as a dict.
     # If the value cannot be stored, or would change when it is read again, a replay reads `sent`.
     with suppress(PayloadError):
         data = codec.encode(value)
