@@ -12,9 +12,11 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US
+from fusee.record.attributes import changed, size_bytes_of
 from fusee.record.kinds import (
     CANCEL_POSITION,
     Action,
+    AttributesReplaced,
     Configured,
     Controlled,
     Debounced,
@@ -28,10 +30,11 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from fusee.record.attributes import Changes
     from fusee.record.kinds import AnyRecord, Started
 
 NO_OPTIONS = Configured(0)
-ControlRecord = Configured | Controlled | Queued | SlotLent | Debounced
+ControlRecord = Configured | Controlled | Queued | SlotLent | Debounced | AttributesReplaced
 
 
 class ControlState(msgspec.Struct, eq=False):
@@ -51,6 +54,8 @@ class ControlState(msgspec.Struct, eq=False):
     """The ID of the run that has lent it its slot."""
     debounced: Debounced | None = None
     """The last debounced start that has replaced the input and the headers of `Started`."""
+    attribute_changes: Changes | None = None
+    """What debounced starts have changed in the search attributes of `Started`."""
     next_start: NextStart | None = None
     debounced_count: int = 0
     debounced_bytes: int = 0
@@ -64,6 +69,9 @@ class ControlState(msgspec.Struct, eq=False):
             self._apply_queued(record)
         elif isinstance(record, Debounced):
             self._apply_debounced(record)
+        elif isinstance(record, AttributesReplaced):
+            self.attribute_changes = (self.attribute_changes or {}) | record.changes
+            self.debounced_bytes += size_bytes_of(record.changes)
         elif isinstance(record, SlotLent):
             self.lender = record.lender
         elif record.action in (Action.PAUSE, Action.RESUME):
@@ -90,7 +98,10 @@ class ControlState(msgspec.Struct, eq=False):
         self.options = replace(options, start_us=record.start_us, deadline_us=deadline_us)
 
     def replaced(self, started: Started) -> Started:
-        """Return the run's first record with the input and the headers that its code gets."""
+        """Return the first record with the input, headers and attributes that its code gets."""
+        if self.attribute_changes:
+            attributes = changed(started.attributes, self.attribute_changes)
+            started = replace(started, attributes=attributes)
         if self.debounced is None:
             return started
         return replace(started, input=self.debounced.input).with_headers(self.debounced.headers)

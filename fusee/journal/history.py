@@ -26,6 +26,7 @@ from fusee.record.kinds import (
     AnyRecord,
     AttemptBegun,
     AttemptFailed,
+    AttributesReplaced,
     AuditPage,
     BuildChanged,
     BuildsServed,
@@ -341,7 +342,9 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.completions[record.position] = record
         case SignalReceived():
             history.signals[record.number] = record
-        case Configured() | Controlled() | Queued() | SlotLent() | Debounced():
+        case (
+            Configured() | Controlled() | Queued() | SlotLent() | Debounced() | AttributesReplaced()
+        ):
             _add_control(history, record)
         case StatusText():
             history.status_text = record.text
@@ -451,7 +454,7 @@ def _add_control(history: History, record: ControlRecord) -> None:
     history.control.apply(record)
     if type(record) is Controlled:
         _add_pending(history, record)
-    if type(record) is Debounced:
+    if type(record) in (Debounced, AttributesReplaced):
         history.started = history.control.replaced(history.started)
     is_resumed = isinstance(record, Controlled) and record.action == Action.RESUME
     if is_resumed and not history.has_turns:

@@ -31,7 +31,7 @@ CLOSES = 2
 PARKS = 4
 """Mark: the group holds a `Parked` record and nothing else."""
 DESCRIBES = Described.marks
-"""Mark: the group may hold a `Described` record."""
+"""Mark: the group may hold a `Described` or an `AttributesReplaced` record."""
 
 INHERITED = 16
 """Mark: with this group, a run has copied all unread signals of the run that it continues."""

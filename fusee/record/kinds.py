@@ -661,6 +661,16 @@ class Debounced(_LastHeaders, frozen=True, tag=57):
     start_us: int
 
 
+class AttributesReplaced(Record, frozen=True, tag=110):
+    """A debounced start has changed the search attributes of a run that has not begun.
+
+    Its group has the mark `DESCRIBES`. From format level 9 on (K-4).
+    """
+
+    at_us: int
+    changes: Changes
+
+
 class NextStart(Debounced, frozen=True, tag=58):
     """A debounced start for the run that follows this run's chain. It replaces an earlier one.
 
@@ -1186,6 +1196,7 @@ AnyRecord = (
     | Queued
     | SlotLent
     | Debounced
+    | AttributesReplaced
     | NextStart
     | QueuesChanged
     | Controlled

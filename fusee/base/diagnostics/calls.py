@@ -61,12 +61,6 @@ ENTRIES = (
         " delay.",
     ),
     Diagnostic(
-        "dropped-search-attributes",
-        "A run takes the input of a debounced start, but not its search attributes.",
-        "Set them in the workflow's code.",
-        per="workflow",
-    ),
-    Diagnostic(
         "unordered-versions",
         "Fusee cannot tell from their names which version of a workflow is the newest.",
         "Name the version in each start, or give the versions names that have an order.",

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import AlreadyRunning, Backlogged, PayloadTooLarge, StorageFull
 from fusee.base.format_levels import FormatLevel
-from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
 from fusee.engine.commands.control import has_request
 from fusee.engine.commands.reuse import check_not_repeated
@@ -27,7 +26,15 @@ from fusee.engine.runs.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS
 from fusee.record.encryption.turns import unreadable_in
-from fusee.record.kinds import Configured, Debounced, NextStart, Queued, QueueStage
+from fusee.record.group import DESCRIBES
+from fusee.record.kinds import (
+    AttributesReplaced,
+    Configured,
+    Debounced,
+    NextStart,
+    Queued,
+    QueueStage,
+)
 from fusee.record.schedules import SCHEDULE
 
 if TYPE_CHECKING:
@@ -36,6 +43,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.runs.run_state import RunState
     from fusee.journal.control import ControlRecord, ControlState
+    from fusee.record.attributes import Changes
     from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
@@ -96,10 +104,10 @@ def debounce(
     if takes_options:
         records += _new_options(run, state, options, record, queue)
         records += _change_place(core, run, state, queue, now_us)
-    ticket = core.append(run, [*records])
+    described = [] if is_next else _new_attributes(core, run, state, started)
+    records += described
+    ticket = core.append(run, [*records], DESCRIBES if described else 0)
     core.wake()
-    if started.attributes and not is_next:
-        _warn_of_attributes(core, run, started)
     if is_next and start_us < state.start_us:
         _warn_of_delay(core, run, state, start_us)
     for one in records:
@@ -210,18 +218,16 @@ def _warn_of_delay(core: Core, run: RunState, state: ControlState, start_us: int
         core.diagnose("late-debounce", text, run)
 
 
-def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
-    """Warn if a start has search attributes that its run lacks. Only code can change them."""
-    own = run.facts().attributes
-    names = sorted(name for name, value in started.attributes.items() if own.get(name) != value)
-    if names:
-        call = worded("with ctx.set_search", "itself")
-        text = (
-            f"run {run.key} takes the input of a debounced start, but not its search attributes"
-            f" ({', '.join(names)}); set them in workflow '{started.workflow}' {call}."
-            " Fusee logs this once for each workflow"
-        )
-        core.diagnose("dropped-search-attributes", text, run)
+def _new_attributes(
+    core: Core, run: RunState, state: ControlState, started: Started
+) -> list[AttributesReplaced]:
+    """Return the record that gives a fit run the search attributes of a start, if it has any."""
+    if not started.attributes or core.log.format_level < FormatLevel.DEBOUNCED_ATTRIBUTES:
+        return []
+    own = state.replaced(run.facts()).attributes
+    wanted: Changes = dict.fromkeys(own.keys() - {SCHEDULE}) | started.attributes
+    changes = {name: wanted[name] for name in sorted(wanted) if wanted[name] != own.get(name)}
+    return [AttributesReplaced(core.log.recent_us, changes)] if changes else []
 
 
 def _change_place(

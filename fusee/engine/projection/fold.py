@@ -47,7 +47,15 @@ from fusee.record.group import (
     decode_records,
     decode_sections,
 )
-from fusee.record.kinds import Closed, Continues, Described, Parked, Reset, Started
+from fusee.record.kinds import (
+    AttributesReplaced,
+    Closed,
+    Continues,
+    Described,
+    Parked,
+    Reset,
+    Started,
+)
 
 DIGEST_BYTES = 32
 DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
@@ -485,7 +493,7 @@ def _attributes_after(search: str, groups: Iterable[Group]) -> str:
         for group in groups
         if group.marks & DESCRIBES
         for record in decode_records(group.records)
-        if isinstance(record, Described)
+        if isinstance(record, Described | AttributesReplaced)
     ]
     if not changes:
         return search

@@ -38,12 +38,13 @@ from fusee.engine.reports.page_types import JournalPage, PageOperation
 from fusee.engine.reports.real_times import in_real_time
 from fusee.journal.history import add_record, build_history
 from fusee.journal.links import Links
-from fusee.record.attributes import values_of
+from fusee.record.attributes import changed, values_of
 from fusee.record.failure.report import MESSAGE_CHARS_MIN, FailureReader
 from fusee.record.group import encode_journal
 from fusee.record.kinds import (
     CANCEL_POSITION,
     AttemptFailed,
+    AttributesReplaced,
     ChildStarted,
     Completed,
     Delivered,
@@ -239,6 +240,8 @@ class JournalIndex:
                 turns.append(turn)
             case SignalReceived():
                 self._signal_turns[record.number] = turn
+            case AttributesReplaced():
+                self._attributes = changed(self._attributes, record.changes)
             case _:
                 pass
 

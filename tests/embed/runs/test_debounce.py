@@ -626,13 +626,31 @@ async def test_a_schedule_refuses_a_debounce_and_its_runs_can_make_a_debounced_s
         assert await world.finish(run.result()) == ("scheduled", 5)
 
 
-@pytest.mark.parametrize(("authors", "count"), [("aaa", 0), ("abc", 1)])
 @in_loop
-async def test_search_attributes_that_a_run_does_not_take_are_logged_once(authors, count, caplog):
-    async with opened(index) as world:
-        for author in authors:
-            view = world.engine.options(debounce="5s", search=[AUTHOR.set(author)])
-            await view.start(index, "d", author)
-        await world.settle()
+async def test_a_run_takes_the_search_attributes_of_its_last_start_that_has_any():
+    reviewer = fusee.SearchKey[str]("reviewer")
 
-    assert caplog.text.count("but not its search attributes (author)") == count
+    @fusee.workflow
+    async def publish(ctx: Context) -> str | None:
+        await ctx.sleep("1s")
+        return ctx.get_search(AUTHOR)
+
+    async with opened(publish) as world:
+        for search in ([AUTHOR.set("a"), reviewer.set("r")], [AUTHOR.set("b")], []):
+            run = await world.engine.options(debounce="5s", search=search).start(publish, "d")
+
+        assert (await run.describe()).search == {"author": "b"}
+        assert await world.finish(run.result()) == "b"
+        for new_id in ("fork", None):
+            copy = await run.reset(to=2, new_id=new_id)
+            assert await world.finish(copy.result()) == "b"
+
+
+@in_loop
+async def test_lists_find_a_run_by_the_search_attributes_of_its_last_start():
+    async with fusee.Engine.open(":memory:", workflows=[index]) as engine:
+        for author in "ab":
+            await engine.options(debounce="1h", search=[AUTHOR.set(author)]).start(index, "d", "")
+
+        assert [one.id async for one in engine.runs("author = 'b'")] == ["d"]
+        assert [one async for one in engine.runs("author = 'a'")] == []
