@@ -101,6 +101,8 @@ class Journals:
             return kinds.QueueStage(value).name.lower()
         if name == "parent" and value.workflow_id.startswith(SCHEDULE_ID_PREFIX):
             return value.workflow_id  # The position in a schedule's journal depends on timing.
+        if isinstance(value, kinds.OpRef):  # The call's own record has its close policy.
+            return [value.workflow_id, value.ordinal, value.position, value.depth]
         if name in _ENUMS:
             return _ENUMS[name](value).name.lower()
         if name in _INSTANTS:

@@ -140,6 +140,8 @@ class OpRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
     position: int
     depth: int = 0
     """In `Started.parent`, how deeply the started run is nested (CH-9)."""
+    close_policy: int | None = None
+    """In `Started.parent`, that of the call (CH-7). An earlier release leaves it out."""
 
 
 class QueueOptions(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -101,12 +101,6 @@ ENTRIES = (
         languages=ALL,
     ),
     Diagnostic(
-        "lost-close-policy",
-        "A child was retried or reset, and its parent's close policy no longer applies to it.",
-        "If the child must stop with its parent, cancel it then.",
-        is_strict=True,
-    ),
-    Diagnostic(
         "stored-call-waits",
         "A server has stored a start or a signal that no worker can execute yet.",
         "Start a worker that has the workflow. `fusee calls list` shows the calls and why they"

@@ -23,6 +23,7 @@ from fusee.engine.runs.lifecycle import hold
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.run_index import IndexMiss
 from fusee.engine.runs.run_state import FinishedRun, Hold, RunState
+from fusee.engine.timers import RELOAD_POSITION
 from fusee.engine.turns.runner import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
 
@@ -70,6 +71,9 @@ def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
     from fusee.engine.outbox.requests import check_reattached, send_request  # A late import (LI-1).
 
+    if links.must_notify and RELOAD_POSITION in run.timers:
+        links.is_due = False  # Its parent had no room for it, and that timer repeats the notice.
+        return
     before = run.workflow_id, run.ordinal - 1
     is_inheriting = core.remote is not None and core.remote.is_inheriting()
     if is_inheriting and run.ordinal > 1:

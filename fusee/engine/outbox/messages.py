@@ -138,7 +138,7 @@ class Receipt(msgspec.Struct, frozen=True, array_like=True, gc=False):
     parent: OpRef | None = None
     """For a watch, and in the interim receipt of a `StopRun`, the call that has started the run."""
     is_unwanted: bool = False
-    """For a result, that no operation waits for it."""
+    """For a result, that no operation waits for it. For a notice, that the parent has no room."""
     is_next: bool = False
     """For a debounced start, that the call waits for the chain after that of `ordinal`."""
 

@@ -165,9 +165,8 @@ def _apply(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery
     if isinstance(message, WatchChild):
         return _watch_copied(core, workflow_id, message)
     if isinstance(message, ReopenChild):
-        reopen_child(core, message)
-    else:
-        _apply_close_policy(core, workflow_id, message)
+        return ACCEPTED if reopen_child(core, message) else Receipt(is_unwanted=True)
+    _apply_close_policy(core, workflow_id, message)
     return ACCEPTED
 
 
@@ -225,7 +224,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         call.attributes,
         message.trace_context,
         core.log.format_level,
-        parent=message.sender,
+        parent=replace(message.sender, close_policy=call.close_policy),
     )
     if call.flags & SCHEDULED_UNCHECKED:
         started = started.with_headers(as_unchecked(without_mark(message.headers)))

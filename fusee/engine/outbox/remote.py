@@ -273,7 +273,7 @@ class RemoteOutbox:
         elif isinstance(cause, WatchChild):
             take_watch_receipt(core, run, (cause.sender.ordinal, cause.sender.position), receipt)
         elif isinstance(cause, ReopenChild):
-            note_notified(core, run)
+            note_notified(core, run, has_room=not receipt.is_unwanted)
         elif receipt.is_unwanted and not entry.is_repeat and _is_unobserved(run, entry.links):
             how = "failed after its parent had ended"
             core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))

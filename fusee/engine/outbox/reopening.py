@@ -14,6 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.limits import CHILD_ID_BYTES_MAX, OPEN_CHILDREN_MAX
 from fusee.engine.commands.update import find_update, record_request
@@ -24,6 +25,7 @@ from fusee.engine.outbox.results import record_in
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.reserved_ids import is_schedule
 from fusee.engine.runs.run_state import records_of
+from fusee.engine.timers import RELOAD_POSITION
 from fusee.record.kinds import (
     ChildLink,
     ChildrenInherited,
@@ -43,6 +45,9 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.runs.run_state import FinishedRun, RunState
 
+NOTICE_AGAIN_US = 5_000_000
+"""The pause before a child repeats its notice to a parent that has no room for it."""
+
 
 # ---------------------------------------------------------------- the child's side
 
@@ -51,7 +56,7 @@ def notice_of(run: RunState) -> ReopenChild:
     """Return the message with which a child tells its parent that it is open again."""
     facts = run.facts()
     assert facts.parent is not None, "only a child notifies"
-    call = OpRef(facts.parent.workflow_id, facts.parent.ordinal, facts.parent.position)
+    call = replace(facts.parent, depth=0)
     memo = _memo_of(run) if SCHEDULE in facts.attributes else b""
     return ReopenChild(call, run.workflow_id, run.first_ordinal, run.ordinal, facts.workflow, memo)
 
@@ -64,13 +69,22 @@ def _memo_of(run: RunState) -> bytes:
 
 def notify_parent(core: Core, run: RunState) -> None:
     """Deliver the notice of a child within this engine, and record its receipt."""
-    reopen_child(core, notice_of(run))
-    note_notified(core, run)
+    note_notified(core, run, has_room=reopen_child(core, notice_of(run)))
 
 
-def note_notified(core: Core, run: RunState) -> None:
-    """Record the receipt of a notice, and queue the run."""
-    record_in(core, run, ParentNotified(core.log.recent_us))
+def note_notified(core: Core, run: RunState, *, has_room: bool) -> None:
+    """Record the receipt of a notice, and queue the run. If its parent is full, try again later."""
+    if has_room:
+        record_in(core, run, ParentNotified(core.log.recent_us))
+    else:
+        links = links_of(run)
+        links.is_due = links.is_notice_posted = False
+        core.arm_timer(run, RELOAD_POSITION, core.log.now_us() + NOTICE_AGAIN_US)
+        text = (
+            f"run {run.key} was retried or reset, and waits until its parent is below the limit on"
+            " open children, so that its close policy can apply"
+        )
+        core.diagnose("undelivered-message", text, run, subject=run.key)
     if core.remote is not None:
         for action in core.remote.awaited.pop((run.workflow_id, run.ordinal), ()):
             core.gate.when(run.last_ticket, action, None)
@@ -89,37 +103,28 @@ def when_notified(core: Core, workflow_id: str, action: Callable[[None], object]
 # ---------------------------------------------------------------- the parent's side
 
 
-def reopen_child(core: Core, message: ReopenChild) -> None:
-    """Add a child to the open run of its parent's chain, unless that run still has it."""
+def reopen_child(core: Core, message: ReopenChild) -> bool:
+    """Add a child to the open run of its parent's chain, unless that run still has it.
+
+    Return False if that run has no room for a child that its end must stop.
+    """
     call = message.sender
     parent = core.table.latest_open(call.workflow_id)
     if parent is None or parent.first_ordinal > call.ordinal:
-        return  # The parent has ended, and another run may have its ID.
+        return True  # The parent has ended, and another run may have its ID.
     links = links_of(parent)
     if links.holds(call.ordinal, call.position):
-        return
+        return True
     if is_schedule(parent):
         _tell_schedule(core, parent, message)
-        return
+        return True
+    policy = _close_policy(core, parent, call)
     id_bytes = links.id_bytes + len(message.child_id.encode())
     if len(links.children) >= OPEN_CHILDREN_MAX or id_bytes > CHILD_ID_BYTES_MAX:
-        text = (
-            f"run {parent.key} has reached the limit on open children, so its close policy does"
-            f" not apply to run {message.child_id}/{message.ordinal}, which was retried or reset"
-        )
-        core.diagnose("lost-close-policy", text, ticket=core.log.appended)
-        return
-    policy = _close_policy(core, parent, call)
-    if policy is None:
-        policy = ClosePolicy.ABANDON
-        text = (
-            f"the close policy of run {message.child_id}/{message.ordinal}, which was retried or"
-            f" reset, is unknown because run {call.workflow_id}/{call.ordinal} is deleted or"
-            " damaged. The child goes on when its parent ends; cancel it then if it must stop"
-        )
-        core.diagnose("lost-close-policy", text, ticket=core.log.appended)
+        return policy == ClosePolicy.ABANDON
     link = ChildLink(call.ordinal, call.position, message.child_id, message.first_ordinal, policy)
     record_in(core, parent, ChildReopened(parent.ordinal, core.log.recent_us, link))
+    return True
 
 
 def _tell_schedule(core: Core, schedule: RunState, message: ReopenChild) -> None:
@@ -140,12 +145,14 @@ def _tell_schedule(core: Core, schedule: RunState, message: ReopenChild) -> None
         core.diagnose("schedule-ignores-run", text, ticket=core.log.appended)
 
 
-def _close_policy(core: Core, parent: RunState, call: OpRef) -> int | None:
-    """Return the close policy of a call, or None if no kept journal has it."""
-    policy = _recorded_policy(parent, call)
+def _close_policy(core: Core, parent: RunState, call: OpRef) -> int:
+    """Return the close policy of a call. A child that an earlier release has started lacks it."""
+    policy = call.close_policy
+    if policy is None:
+        policy = _recorded_policy(parent, call)
     if policy is None and (caller := core.table.find(call.workflow_id, call.ordinal)) is not None:
         policy = _recorded_policy(caller, call)
-    return policy
+    return ClosePolicy.ABANDON if policy is None else policy
 
 
 def _recorded_policy(run: RunState | FinishedRun, call: OpRef) -> int | None:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 
 import pytest
 
 import fusee
 from fusee import Context
+from fusee.base.limits import CHILD_ID_BYTES_MAX
+from fusee.engine.outbox.reopening import NOTICE_AGAIN_US
 from tests.embed.children.flows import Policy, go, status_of, waiter
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
+from tests.support.waiting import until
 
 
 @fusee.workflow
@@ -209,7 +213,7 @@ async def test_the_notice_to_the_parent_is_completed_after_a_crash_at_any_point(
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 @in_loop
-async def test_a_close_policy_that_was_deleted_with_its_run_is_logged(is_deleted, caplog):
+async def test_a_close_policy_outlasts_the_run_that_has_given_it(is_deleted):
     async with opened(tolerant, waiter) as world:
         parent, child = await with_ended_child(world)
         await parent.signal(go, 0)
@@ -220,5 +224,34 @@ async def test_a_close_policy_that_was_deleted_with_its_run_is_logged(is_deleted
         await reopen(child)
         await world.engine.get(tolerant, "p").terminate()
 
-        assert await fate_of_child(world) == ("running" if is_deleted else "terminated", False)
-        assert ("the close policy of run c/2" in caplog.text) == is_deleted
+        assert await fate_of_child(world) == ("terminated", False)
+
+
+@pytest.mark.slow
+@in_loop
+async def test_a_child_waits_until_its_parent_has_room_for_it(caplog):
+    long_ids = [f"{number:0512}" for number in range(CHILD_ID_BYTES_MAX // 512)]
+
+    @fusee.workflow
+    async def crowded(ctx: Context) -> None:
+        with suppress(fusee.WorkflowFailed):
+            await ctx.child(waiter, "c")
+        await asyncio.wait([ctx.child(waiter, one) for one in long_ids])
+
+    async with opened(crowded, waiter) as world:
+        parent, child = await world.engine.start(crowded, "p"), world.engine.get(waiter, "c")
+        await world.settle()
+        await child.signal(go, -1)
+        await until(parent.describe, lambda info: info.open_children == len(long_ids))
+
+        await reopen(child)
+        await world.settle()
+        assert "waits until its parent is below the limit" in caplog.text
+        assert not (await child.describe()).pending
+        await world.engine.get(waiter, long_ids[0]).signal(go, 1)
+        await until(parent.describe, lambda info: info.open_children < len(long_ids))
+        world.advance(NOTICE_AGAIN_US / 1e6)
+        await until(child.describe, lambda info: info.pending)
+        await parent.terminate()
+
+        await until(child.describe, lambda info: info.status == "terminated")
