@@ -92,22 +92,30 @@ def test_a_server_sees_only_ciphertext(
 
 
 def test_a_worker_with_a_key_shuts_out_those_without_one(tmp_path: Path) -> None:
+    async def work_without_key(url: str, is_open: asyncio.Event) -> None:
+        async with Engine.open(url, workflows=WORKFLOWS):
+            is_open.set()
+            await asyncio.Event().wait()
+
     async def main() -> None:
-        async with (
-            asyncio.timeout(60),
-            Server.open(tmp_path, lease="1s") as server,
-            Engine.open(server.url, workflows=WORKFLOWS),
-            Engine.open(server.url, workflows=WORKFLOWS, key=KEY) as worker,
-            Engine.open(server.url) as client,
-        ):
-            await worker.start(repeated, "a", canary("input"))
-            with pytest.raises(fusee.KeyMissing):
-                await client.start(repeated, "b", canary("input"))
-            sessions = server.coordinator.sessions
-            await until(
-                lambda: sorted(len(one.leases) for one in sessions.values()) == [0, 64],
-                every_s=0.002,
-            )
+        async with asyncio.timeout(60), Server.open(tmp_path, lease="1s") as server:
+            is_open = asyncio.Event()
+            keyless = asyncio.create_task(work_without_key(server.url, is_open))
+            await is_open.wait()
+            async with (
+                Engine.open(server.url, workflows=WORKFLOWS, key=KEY) as worker,
+                Engine.open(server.url) as client,
+            ):
+                await worker.start(repeated, "a", canary("input"))
+                with pytest.raises(fusee.KeyMissing):
+                    await client.start(repeated, "b", canary("input"))
+                with pytest.raises(fusee.EngineStopped, match="the engine has no key"):
+                    await keyless
+                sessions = server.coordinator.sessions
+                await until(
+                    lambda: sorted(len(one.leases) for one in sessions.values()) == [0, 64],
+                    every_s=0.002,
+                )
         async with Server.open(tmp_path) as server:
             with pytest.raises(fusee.EngineError, match="the engine has no key"):
                 async with Engine.open(server.url, workflows=WORKFLOWS):

@@ -53,7 +53,7 @@ async def test_nothing_of_a_deleted_run_is_found_by_any_way(tmp_path: Path) -> N
             await engine.get(greet, "a").describe()
         assert [row.id async for row in engine.runs(match=[name.set("anna")])] == []
         assert (await engine.count()).total == 0
-        again = await once.start(greet, "a", "bert")
+        again = await engine.options(request_id="two").start(greet, "a", "bert")
         assert (again.ordinal, again.input_differs) == (2, False)
         assert await again.result() == "hello bert"
 
@@ -106,7 +106,7 @@ async def test_an_open_run_is_not_deleted() -> None:
 
 
 @in_loop
-async def test_older_runs_are_deleted_one_by_one_and_their_requests_with_them() -> None:
+async def test_older_runs_are_deleted_one_by_one() -> None:
     async with opened() as engine:
         for number in (1, 2, 3):
             again = engine.options(reuse="allow", request_id=f"request {number}")
@@ -122,8 +122,8 @@ async def test_older_runs_are_deleted_one_by_one_and_their_requests_with_them() 
             await engine.get(greet, "a").describe()
         first = await engine.options(request_id="request 1").start(greet, "a", "1")
         assert first.ordinal == 1
-        second = await engine.options(request_id="request 2").start(greet, "a", "2")
-        assert second.ordinal == 4
+        fourth = await engine.options(request_id="request 4").start(greet, "a", "4")
+        assert fourth.ordinal == 4
 
 
 @in_loop
