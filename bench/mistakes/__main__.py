@@ -1,7 +1,7 @@
 """Run 26 typical mistakes and deploys across a kill, on Fusee, Temporal and DBOS.
 
-The first run installs the other engines. The exit code is 1 if more than five scenarios end wrong
-with `strict`, or if `strict` stops one that is right without it.
+The first run installs the other engines. The exit code is 1 if a scenario ends wrong on Fusee, or
+if a harmless one does not end right.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _NEEDS = {"temporal": (TEMPORAL_SDK, TEMPORAL), "dbos": (DBOS_SDK,)}
 def measure(column: str, names: Sequence[str], place: Path, cache: Path) -> Column:
     """Run some scenarios on one engine, and install it first if it is not Fusee."""
     if column not in _NEEDS:
-        setup = Setup("fusee", "strict" if column == "strict" else "")
+        setup = Setup("fusee")
         return Column(f"Fusee {fusee.__version__}", _outcomes(setup, names, place))
     components = _NEEDS[column]
     for component in components:

@@ -24,7 +24,7 @@ Ending = tuple[Literal["completed", "failed", "stopped"], Any]
 
 
 class Refused(Exception):
-    """The engine does not accept the program."""
+    """The engine does not accept the program, or its query."""
 
 
 class Application(Protocol):
@@ -38,7 +38,8 @@ class Application(Protocol):
     async def is_paused(self) -> bool:
         """Return whether the run waits for its signal, and all before that is durable."""
 
-    async def query(self) -> None: ...
+    async def query(self) -> None:
+        """Send the scenario's query. Raises `Refused`."""
 
     async def signal(self) -> None: ...
 
@@ -59,7 +60,10 @@ async def live(application: Application, option: str, *, is_first: bool) -> Endi
     while (ending := await application.ending()) is None:
         if is_first and await application.is_paused():
             if os.environ["HAS_QUERY"]:
-                await application.query()
+                try:
+                    await application.query()
+                except Refused as refusal:
+                    return "stopped", str(refusal)
             break
         await asyncio.sleep(POLL_S)
     return ending

@@ -1,4 +1,4 @@
-"""A scenario on a standalone Fusee. The option is "strict", or empty for the default settings."""
+"""A scenario on a standalone Fusee with its default settings."""
 
 from __future__ import annotations
 
@@ -11,11 +11,8 @@ from bench.mistakes.life import Ending, Refused
 class Application:
     async def open(self, program: Any, option: str) -> None:
         self._entry = program.entry
-        self._engine = fusee.Engine.open("data", workflows=[self._entry], strict=bool(option))
-        try:
-            await self._engine.__aenter__()
-        except fusee.ConfigError as error:
-            raise Refused(str(error)) from error
+        self._engine = fusee.Engine.open("data", workflows=[self._entry])
+        await self._engine.__aenter__()
         self._run = self._engine.get(self._entry, "run")
 
     async def start(self) -> None:
@@ -25,7 +22,10 @@ class Application:
         return any(one.name == "go" for one in (await self._run.describe()).pending)
 
     async def query(self) -> None:
-        await self._run.query("next")
+        try:
+            await self._run.query("next")
+        except fusee.ReadOnlyViolation as error:
+            raise Refused(str(error)) from error
 
     async def signal(self) -> None:
         await self._run.signal("go")

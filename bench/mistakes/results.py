@@ -13,8 +13,7 @@ from bench.mistakes.scenarios import SCENARIOS
 from bench.mistakes.trial import Outcome
 from bench.reporting.tables import markdown
 
-TITLES = {"fusee": "Fusee", "strict": "Fusee, `strict`", "temporal": "Temporal", "dbos": "DBOS"}
-WRONG_MAX = 5
+TITLES = {"fusee": "Fusee", "temporal": "Temporal", "dbos": "DBOS"}
 SAVED = Path(__file__).with_name("results.json")
 PAGE = ROOT / "docs/fix/diagnostics.md"
 _SECTION = re.compile(r"(?<=<!-- begin mistakes -->\n).*?(?=<!-- end mistakes -->)", re.DOTALL)
@@ -32,17 +31,13 @@ Columns = dict[str, Column]
 
 
 def missed_bounds(columns: Columns) -> list[str]:
-    """Describe each way in which Fusee's columns miss the bound."""
-    plain, strict = (columns[n].outcomes if n in columns else {} for n in ("fusee", "strict"))
-    missed = [
-        f"{name} is {outcome} on {TITLES[column]}, and must be right"
-        for column, outcomes in (("fusee", plain), ("strict", strict))
+    """Describe each scenario that ends wrong on Fusee, or that is harmless and is not right."""
+    outcomes = columns["fusee"].outcomes if "fusee" in columns else {}
+    return [
+        f"{name} is {outcome} on Fusee"
         for name, outcome in outcomes.items()
-        if outcome != "right" and (SCENARIOS[name].is_harmless or plain.get(name) == "right")
+        if outcome == "wrong" or (outcome != "right" and SCENARIOS[name].is_harmless)
     ]
-    if (wrong := list(strict.values()).count("wrong")) > WRONG_MAX:
-        missed.append(f"{wrong} scenarios end wrong with `strict`; the bound is {WRONG_MAX}")
-    return missed
 
 
 def table(columns: Columns) -> str:

@@ -29,34 +29,21 @@ def test_the_manual_shows_the_saved_outcomes_and_they_reach_the_bound():
 
 
 @pytest.mark.parametrize(
-    ("plain", "strict", "text"),
+    ("outcomes", "missed"),
     [
-        ({"enum": "right"}, {"enum": "stopped"}, "enum is stopped on Fusee, `strict`"),
-        ({"constant": "stopped"}, {}, "constant is stopped on Fusee,"),
-        ({}, dict.fromkeys(list(SCENARIOS)[:6], "wrong"), "6 scenarios end wrong"),
+        ({"enum": "wrong"}, ["enum is wrong on Fusee"]),
+        ({"constant": "stopped"}, ["constant is stopped on Fusee"]),
+        ({"enum": "stopped", "constant": "right"}, []),
     ],
 )
-def test_a_missed_bound_is_reported(plain, strict, text):
-    (missed,) = missed_bounds({"fusee": Column("", plain), "strict": Column("", strict)})
-
-    assert text in missed
+def test_a_missed_bound_is_reported(outcomes, missed):
+    assert missed_bounds({"fusee": Column("", outcomes)}) == missed
 
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.parametrize(
-    ("name", "column"),
-    [
-        ("set_with_index", "fusee"),
-        ("set_with_index", "strict"),
-        ("uuid", "strict"),
-        ("constant", "strict"),
-    ],
-)
-def test_real_processes_repeat_the_saved_outcome(tmp_path, name, column):
-    """Without a setting, the digest of the source must tell these mistakes from that deploy."""
-    setup = Setup("fusee", "strict" * (column == "strict"))
+@pytest.mark.parametrize("name", ["set_with_index", "uuid", "query", "batch_size", "constant"])
+def test_real_processes_repeat_the_saved_outcome(tmp_path, name):
+    outcome, detail = outcome_of(SCENARIOS[name], Setup("fusee"), tmp_path / name)
 
-    outcome, detail = outcome_of(SCENARIOS[name], setup, tmp_path / name)
-
-    assert outcome == results.saved()[column].outcomes[name], detail
+    assert outcome == results.saved()["fusee"].outcomes[name], detail
