@@ -156,7 +156,8 @@ abstract class Scripts {
     static Client.Builder http(String... urls) {
         String home = System.getenv("HOME") + "/.local/state";
         Path file = Path.of(System.getenv().getOrDefault("XDG_STATE_HOME", home), "fusee", "web-token");
-        return Client.http(urls).token(assertDoesNotThrow(() -> Files.readString(file)).strip());
+        return Client.http(urls)
+                .token(assertDoesNotThrow(() -> Files.readString(file)).strip());
     }
 
     /** Returns the command for another JVM, with some folders or jars before this one's class path. */
