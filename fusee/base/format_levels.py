@@ -232,6 +232,8 @@ class FormatLevel(IntEnum):
     """A run is held if its code reads the clock, draws a random value or has an effect."""
     REPLAYED_INPUTS = 9
     """A run is held if an input differs at each replay, or if a deploy has changed its paging."""
+    KEPT_SLOTS = 9
+    """A worker has its server keep the slot of an ended run while a function of it goes on."""
     DEBOUNCED_ATTRIBUTES = 9
     """A debounced start replaces the search attributes of a run that has not begun."""
     RESTARTED_CHILDREN = 9

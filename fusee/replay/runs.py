@@ -122,7 +122,7 @@ class NoSteps:
         """Return no task, because none waits."""
         return []
 
-    def watch_freed_slot(self, run_key: str, queue: str) -> None:
+    def keep_slot(self, run_key: str, queue: str, free: object) -> None:
         """Do nothing, because no step was started."""
 
     def cut_off(self) -> None:
