@@ -126,7 +126,6 @@ FOR_NEITHER = (
     "fusee.archive",
     "fusee.client.forwarding",
     "fusee.io.net.tls",
-    "fusee.lint",
     "fusee.node.group_node",
     "fusee.runtime.backends.replicated",
     "fusee.runtime.systemd",
@@ -155,6 +154,8 @@ NOT_FOR_A_RESULT = (
 )
 NOT_FOR_A_LIST = (
     *FOR_NEITHER,
+    "fusee.guards",
+    "fusee.lint",
     "asyncio",
     "difflib",
     "ssl",

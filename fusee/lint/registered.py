@@ -10,7 +10,6 @@ from __future__ import annotations
 import inspect
 import os
 import sys
-import sysconfig
 from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -83,7 +82,7 @@ def _findings_at(project: Project, place: _Place) -> list[Finding]:
 
 def _imported_files(packages: set[str]) -> set[Path]:
     """Return the files of the application's modules. An installed package may be one of its own."""
-    standard, files = sysconfig.get_path("stdlib") + os.sep, set[Path]()
+    standard, files = os.path.dirname(os.__file__) + os.sep, set[Path]()
     for name, module in sys.modules.copy().items():
         # Reading an attribute would import a lazy module.
         file = inspect.getattr_static(module, "__file__", None)
