@@ -136,6 +136,7 @@ nav:
       - docs/run/erasing.md
       - Upgrading:
           - docs/run/upgrading.md
+          - docs/run/upgrading/0.7.md
           - docs/run/upgrading/0.6.md
           - docs/run/upgrading/0.5.md
           - docs/run/upgrading/0.4.md
