@@ -14,7 +14,8 @@ encrypted one, and in the backup of the latter. From version 5 on, it holds the 
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
 `level_6_runs`: in a killed directory, and in an encrypted one that was closed. It also holds the
 run of `hosted_runs`. From version 7 on, it holds the runs of `level_7_runs` in the same two ways.
-From version 8 on, it holds the servers and the runs of `level_8_runs`.
+From version 8 on, it holds the servers and the runs of `level_8_runs`, and from version 9 on
+those of `level_9_runs`.
 """
 
 from __future__ import annotations
@@ -45,6 +46,7 @@ from tests.compat import (
     level_6_runs,
     level_7_runs,
     level_8_runs,
+    level_9_runs,
 )
 from tests.compat import workflows as app
 from tests.support.waiting import until
@@ -74,6 +76,7 @@ CLOSED = (
     "hosted-6",
     "encrypted-7",
     *level_8_runs.RECORDERS,
+    "level-9",
 )
 KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
@@ -165,6 +168,9 @@ async def write(kind, place):
         return
     if kind in level_8_runs.RECORDERS:
         await level_8_runs.RECORDERS[kind](place / kind)
+        return
+    if kind == "level-9":
+        await level_9_runs.record_runs(place / kind)
         return
     if kind == "server-5":
         async with Server.open(place / kind):

@@ -27,6 +27,7 @@ from tests.compat import (
     level_6_runs,
     level_7_runs,
     level_8_runs,
+    level_9_runs,
 )
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
@@ -257,6 +258,12 @@ async def test_a_schedule_and_a_child_replay_the_additions_of_level_8(stored):
 @in_loop
 async def test_an_attempt_that_has_begun_is_not_called_again(stored):
     await level_8_runs.check_attempt(stored / "attempt-8")
+
+
+@from_version(9)
+@in_loop
+async def test_the_runs_of_level_9_keep_their_meaning(stored):
+    await level_9_runs.check_runs(stored / "level-9")
 
 
 @from_version(6)
