@@ -1,6 +1,7 @@
 """What format level 9 adds: how a fixture records it, and its check."""
 
 import asyncio
+import builtins
 import enum
 from typing import NamedTuple
 
@@ -16,10 +17,12 @@ AUTHOR = fusee.SearchKey[str]("author")
 def refund_of(members, fields):
     """Return the workflow of a build whose enum and named tuple have this order."""
     decision = enum.Enum("Decision", members)
-    transfer = NamedTuple("Transfer", [(name, str) for name in fields.split()])  # noqa: UP014
+    transfer = NamedTuple("Transfer", [(name, str) for name in fields.split()])
 
     @fusee.workflow
-    async def refund(ctx: fusee.Context, verdict: decision, money: transfer, rates: frozendict):
+    async def refund(
+        ctx: fusee.Context, verdict: decision, money: transfer, rates: builtins.frozendict
+    ):
         ctx.sleep("1d")  # An operator accepts this.
         await ctx.wait_for("go")
         ctx.sleep("1d")
@@ -44,7 +47,7 @@ async def forgets(ctx: fusee.Context, is_last: bool) -> None:
 async def record_runs(directory):
     refund, decision, transfer = refund_of("DENIED GRANTED", "payer payee")
     async with fusee.Engine.open(directory, workflows=[refund, note, forgets]) as engine:
-        arguments = decision.DENIED, transfer("shop", "ada"), frozendict(eur=1)
+        arguments = decision.DENIED, transfer("shop", "ada"), builtins.frozendict(eur=1)
         run = await engine.start(refund, "refund", *arguments)
         await until(run.describe, lambda info: info.held, every_s=0.01)
         accept = RetryRequest("refund", 1, None, 1, accepted_code="unawaited-operation")
