@@ -432,7 +432,7 @@ class RemoteAttempts:
             self._begin_wait(remote)
         self._withdraw_unsent_call(remote)
         remote.is_early = bool(remote.offer.limits) and self._is_takeover
-        # The warning about a queue's slot needs to know when the function ends (LM-8).
+        # A queue's slot stays taken until the function ends (LM-8).
         is_watched = state == "closed" and remote.is_running and core.queues is not None
         remote.offer = offer = replace(
             remote.offer,

@@ -44,7 +44,7 @@ from fusee.executor.attempt import (
     may_be_incidental,
 )
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
-from fusee.executor.freed_slots import FreedSlots
+from fusee.executor.kept_slots import KeptSlots
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
 from fusee.executor.timeouts import TimeoutMonitor
@@ -145,7 +145,7 @@ class StepRunner:
         self.permits = self._limiter.table
         self._is_start_scheduled = False
         self.has_overruns = False
-        self._freed_slots = FreedSlots(loop, self._find_overruns)
+        self._kept_slots = KeptSlots(loop, self._find_overruns)
         self.closing = False
         self._prepare_context: Callable[[Attempt], object] = CURRENT.set
         """Sets the context variables of an attempt; called in its context, before its function."""
@@ -344,10 +344,10 @@ class StepRunner:
             self._limiter.release(attempt)
         return withdrawn + [attempt.task for attempt in removed]
 
-    def watch_freed_slot(self, run_key: str, queue: str) -> None:
-        """Warn of the functions that go on although their run has ended and left its slot."""
+    def keep_slot(self, run_key: str, queue: str, free: Callable[[], None]) -> None:
+        """See `StepExecutor.keep_slot`."""
         if not self.closing:
-            self._freed_slots.watch(run_key, queue)
+            self._kept_slots.keep(run_key, queue, free)
 
     def _find_overruns(self) -> list[Attempt]:
         """Return the attempts that have ended, and whose functions still run."""
@@ -439,7 +439,7 @@ class StepRunner:
                 attempt.items.close()  # A thread may be waiting for room.
         self._timeouts.close()
         self._limiter.close()
-        self._freed_slots.close()
+        self._kept_slots.close()
 
     def cut_off(self) -> None:
         """Ask every function to stop. Only one that ends without having noticed still counts."""

@@ -25,11 +25,12 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.core import Core
+    from fusee.engine.queues.policy import RunKey
     from fusee.record.group import Group
     from fusee.record.kinds import QueueRule
     from fusee.server.leases import LeaseTable
     from fusee.server.session import Session
-    from fusee.wire.worker_messages import AskPlace, DeclareQueues
+    from fusee.wire.worker_messages import AskPlace, DeclareQueues, KeepSlot
 
 PLACE_NS = 10_000_000_000
 """How long a place is kept for a start that has not been committed."""
@@ -50,6 +51,10 @@ class QueueService:
         """By queue and workflow ID, until when a place under `max_waiting` is kept."""
         self._questions: dict[str, deque[tuple[Session, str]]] = {}
         """By queue, the starts whose answer depends on what becomes of the kept places."""
+        self._kept: dict[RunKey, Session] = {}
+        """The runs whose slots outlast their ends, each with the worker of its functions (LM-8)."""
+        self._ended: set[RunKey] = set()
+        """Those of them whose ends are committed."""
         self._is_closed = False
         runs = QueuedRuns(core, {})
         self.admitter = runs.admitter = Admitter(core, self)
@@ -67,6 +72,9 @@ class QueueService:
         now_ns = self._clock.monotonic_ns()
         for name, places in self._places.items():
             self._places[name] = {one: until for one, until in places.items() if until > now_ns}
+        for run, session in list(self._kept.items()):
+            if session not in self._leases.workers.values():
+                self._free_slot(run)
         self._answer_questions()
         self._announce()
 
@@ -135,10 +143,26 @@ class QueueService:
             if QUEUED_HEAD in data and (record := last_queued([data])) is not None:
                 admitter.note(run, record)
                 self._places.get(record.options.name, {}).pop(group.workflow_id, None)
-            if group.marks & CLOSES:
+            if group.marks & CLOSES and run in self._kept:
+                self._ended.add(run)
+            elif group.marks & CLOSES:
                 admitter.note_end(run)
         if self._questions:
             self._answer_questions()
+
+    def keep_slot(self, session: Session, message: KeepSlot) -> None:
+        """Keep the slot of a run beyond its end, or free it, as a worker says."""
+        run = message.workflow_id, message.ordinal
+        if not message.is_kept:
+            self._free_slot(run)
+        elif self.admitter.has_slot(run):
+            self._kept[run] = session
+
+    def _free_slot(self, run: RunKey) -> None:
+        self._kept.pop(run, None)
+        if run in self._ended:
+            self._ended.remove(run)
+            self.admitter.note_end(run)
 
     # ------------------------------------------------------------ max_waiting
 

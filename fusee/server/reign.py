@@ -179,6 +179,7 @@ class Reign:
             messages.ReturnPermits: self.permits.take_back,
             messages.DeclareQueues: self.queues.declare,
             messages.AskPlace: self.queues.ask_place,
+            messages.KeepSlot: self.queues.keep_slot,
             messages.Holds: self._holds.report,
             messages.Released: lambda session, said: self.leases.release(session, said.leases),
             messages.Leave: self._on_leave,

@@ -634,6 +634,14 @@ class Admit(Message, frozen=True, tag="admit"):
     """See `SlotLent`. From format level 7 on."""
 
 
+class KeepSlot(Message, frozen=True, tag="keep_slot"):
+    """Say whether a function of a run that ends may go on (LM-8). From format level 9 on."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    is_kept: bool
+
+
 class AskPlace(Message, frozen=True, tag="ask_place"):
     """Ask whether a run may start in a queue that has `max_waiting`."""
 
@@ -667,6 +675,7 @@ ToServer = (
     | ReturnPermits
     | DeclareQueues
     | AskPlace
+    | KeepSlot
     | LookUp
     | ListActive
     | ListDue

@@ -13,12 +13,13 @@ from fusee.engine.queues.policy import Waiter
 from fusee.engine.queues.runs import QueuedRuns
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.run_index import IndexMiss
-from fusee.wire.worker_messages import AskPlace, DeclareQueues
+from fusee.wire.worker_messages import AskPlace, DeclareQueues, KeepSlot
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.core import Core
+    from fusee.engine.queues.policy import RunKey
     from fusee.record.kinds import QueueRule
     from fusee.sdk.registry import Registry
     from fusee.wire.worker_messages import Admit, PlaceAnswer, QueueRules, ToServer
@@ -44,6 +45,8 @@ class RemoteQueues(QueuedRuns):
         """By queue and workflow ID, the starts that wait for an answer about their place."""
         self._answers: dict[tuple[str, str], tuple[bool, int]] = {}
         """The answers that have not been used, each with its time, oldest first."""
+        self._kept: set[RunKey] = set()
+        """The ended runs whose slots the server keeps for this session (LM-8)."""
         if self._declared:
             core.replace_queues(self)
 
@@ -59,6 +62,7 @@ class RemoteQueues(QueuedRuns):
         self._is_declared = False
         self._asking.clear()
         self._answers.clear()
+        self._kept.clear()
 
     # ------------------------------------------------------------ starts
 
@@ -97,6 +101,16 @@ class RemoteQueues(QueuedRuns):
             then()
 
     # ------------------------------------------------------------ admission
+
+    def _keep_slot(self, run: RunKey) -> None:
+        if self._core.log.format_level >= FormatLevel.KEPT_SLOTS:
+            self._kept.add(run)
+            self._send(KeepSlot(*run, is_kept=True))
+
+    def _free_slot(self, run: RunKey) -> None:
+        if run in self._kept:
+            self._kept.remove(run)
+            self._send(KeepSlot(*run, is_kept=False))
 
     def on_admit(self, message: Admit) -> None:
         """Record an admission. The next owner of a shard that is given up gets the request too."""

@@ -234,7 +234,7 @@ class AwaitedStragglers:
         self.start = runner.start
         self.withdraw = runner.withdraw
         self.cut_off = runner.cut_off
-        self.watch_freed_slot = runner.watch_freed_slot
+        self.keep_slot = runner.keep_slot
         self._by_run: defaultdict[tuple[str, int], dict[Straggler, bool]] = defaultdict(dict)
         """Whether the present session has heard of each. A new server may not know it yet."""
         self._to_stop: list[Straggler] = []

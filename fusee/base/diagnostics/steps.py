@@ -74,11 +74,10 @@ ENTRIES = (
         per="limit",
     ),
     Diagnostic(
-        "slot-freed-early",
-        "A step still runs although its run has ended and left its slot in a queue, so the next"
-        " run may work beside it.",
-        "Give the step a limit too.",
-        is_strict=True,
+        "slot-kept",
+        "A step still runs 10 s after its run has ended. The run keeps its slot in its queue until"
+        " the function returns.",
+        "Give the function's calls a timeout. If it hangs, restart the process.",
     ),
     Diagnostic(
         "queue-deadlock",

@@ -298,6 +298,10 @@ class Admitter:
         queue.occupy(run, key, lender=None)
         self._slot_holders[run] = queue
 
+    def has_slot(self, run: RunKey) -> bool:
+        """Return whether a run's record of its slot is known."""
+        return run in self._slot_holders
+
     def note_end(self, run: RunKey) -> None:
         """Free the slot of a run that has ended, if it has one."""
         if (queue := self._slot_holders.pop(run, None)) is not None:

@@ -11,6 +11,7 @@ A run without a slot is suspended like a delayed one. Behind a backlog, it is pa
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -254,19 +255,33 @@ class QueuedRuns:
 
     def note_end(self, run: RunState) -> None:
         """See `RunQueues.note_end`."""
-        if self.admitter is not None:
-            self.admitter.note_end((run.workflow_id, run.ordinal))
-        if run.in_flight or self._core.steps.has_overruns:
-            self._watch_functions(run)
+        key = run.workflow_id, run.ordinal
+        steps = self._core.steps
+        queue = self._bounded_queue_of(run) if run.in_flight or steps.has_overruns else None
+        if queue is None:
+            if self.admitter is not None:
+                self.admitter.note_end(key)
+        else:
+            self._keep_slot(key)
+            steps.keep_slot(run.key, queue, partial(self._free_slot, key))
 
-    def _watch_functions(self, run: RunState) -> None:
-        """Have the functions of an ended run watched, if its slot has kept other runs out."""
+    def _bounded_queue_of(self, run: RunState) -> str | None:
+        """Return the name of a run's queue, if its slot keeps other runs out."""
         queued = state_of(run).queued
         if queued is not None and queued.has_slot:
             with suppress(CommandRefusal, RunStoreDamaged):
                 rule = self._rule_of(queued.options.name)
                 if rule.concurrency or rule.concurrency_per_key:
-                    self._core.steps.watch_freed_slot(run.key, rule.name)
+                    return rule.name
+        return None
+
+    def _keep_slot(self, run: RunKey) -> None:
+        """Keep the slot of an ended run (LM-8). Here it is enough not to tell the admitter."""
+
+    def _free_slot(self, run: RunKey) -> None:
+        """Free a kept slot. A later reign has not counted it."""
+        if self.admitter is not None and self._core.queues is self:
+            self.admitter.note_end(run)
 
     def note_stored(self, run: RunState) -> None:
         """See `RunQueues.note_stored`."""

@@ -161,8 +161,8 @@ class StepExecutor(Protocol):
         """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
         ...
 
-    def watch_freed_slot(self, run_key: str, queue: str) -> None:
-        """Warn of the functions that go on although their run has ended and left its slot."""
+    def keep_slot(self, run_key: str, queue: str, free: Callable[[], None]) -> None:
+        """Call `free` once no function of an ended run is left, unless the engine closes first."""
         ...
 
     def cut_off(self) -> None:

@@ -12,7 +12,7 @@ import pytest
 import fusee
 from fusee import Context, Engine, Limit, Queue, workflow
 from fusee.base.limits import STEP_LEASE_S
-from fusee.executor.freed_slots import CHECK_AFTER_S
+from fusee.executor.kept_slots import CHECK_S_MAX, WARN_AFTER_S
 from fusee.runtime.config import EngineConfig
 from tests.embed.group.test_calls import three
 from tests.server.scripted import with_manual_time
@@ -153,55 +153,71 @@ async def obedient() -> None:
 
 
 @workflow
-async def queued(ctx: Context, kind: str, timeout: float | None, is_limited: bool) -> None:
-    options = ctx.options(timeout=timeout, limit=[ACCOUNTS] if is_limited else [])
+async def queued(ctx: Context, kind: str, timeout: float | None) -> None:
+    options = ctx.options(timeout=timeout)
     with suppress(fusee.StepTimeout):
         if kind == "remote":
             await options.step(remotely, "")
-        else:
+        elif kind != "none":
             await options.step(stubborn if kind == "thread" else obedient)
 
 
-async def warnings_after(engine, caplog, end, kind="thread", queue=SERIAL, is_limited=False):
-    """End a run while its function runs, and return the warnings about its slot."""
+async def waits_for_function(engine, end, kind="thread", queue=SERIAL):
+    """End a run while its function runs, and return whether the next run waits for that."""
     has_begun.clear()
     may_return.clear()
     timeout, keeping = (TIMEOUT_S if end == "timeout" else None), None
-    run = await engine.options(queue=queue).start(queued, "a", kind, timeout, is_limited)
+    run = await engine.options(queue=queue).start(queued, "a", kind, timeout)
     if kind == "remote":
         worker = ScriptedWorker(engine)
         token, _ = await worker.take()
         keeping = asyncio.ensure_future(until(lambda: worker.poll(0, [token]), lambda _: False))
     else:
         await until(has_begun.is_set, every_s=0.001)
+    following = await engine.options(queue=queue).start(queued, "b", "none", None)
     await end_run(engine, run, end)
-    await pass_time(3 * CHECK_AFTER_S)
+    await pass_time(4 * CHECK_S_MAX)
+    has_waited = (await following.describe()).status == "running"
     may_return.set()
     if keeping is not None:
         keeping.cancel()
-    return [line for line in caplog.messages if "left its slot" in line]
+    await in_time(following.result())
+    return has_waited
 
 
 @pytest.mark.parametrize("kind", ["thread", "remote"])
 @pytest.mark.parametrize("end", ["timeout", "terminate"])
 @with_manual_time
-async def test_a_slot_that_is_freed_under_a_running_function_is_logged_once(end, kind, caplog):
+async def test_an_ended_run_keeps_its_slot_until_its_function_ends(end, kind):
     async with Engine.open(":memory:", workflows=[queued]) as engine:
-        (line,) = await warnings_after(engine, caplog, end, kind)
-
-    assert "still runs although run a/1 has ended and left its slot in queue 'serial'" in line
+        assert await waits_for_function(engine, end, kind)
 
 
 @with_manual_time
-async def test_a_worker_logs_a_slot_that_is_freed_under_a_running_function(caplog, tmp_path):
+async def test_a_server_keeps_the_slot_for_the_function_of_a_worker(tmp_path):
     async with deployed(tmp_path) as site:
         (worker,) = await site.workers(1, queued)
 
-        assert len(await warnings_after(worker, caplog, "terminate")) == 1
+        assert await waits_for_function(worker, "terminate")
 
 
-@pytest.mark.parametrize("how", [{"kind": "async"}, {"is_limited": True}, {"queue": PACED}])
+@pytest.mark.parametrize("how", [{"kind": "async"}, {"queue": PACED}])
 @with_manual_time
-async def test_nothing_is_logged_if_the_function_stops_or_the_slot_is_not_the_lock(how, caplog):
+async def test_the_next_run_does_not_wait_if_the_function_stops_or_the_queue_has_only_a_rate(how):
     async with Engine.open(":memory:", workflows=[queued]) as engine:
-        assert await warnings_after(engine, caplog, "terminate", **how) == []
+        assert not await waits_for_function(engine, "terminate", **how)
+
+
+@with_manual_time
+async def test_a_slot_that_is_kept_for_long_is_logged_once(caplog):
+    has_begun.clear()
+    may_return.clear()
+    async with Engine.open(":memory:", workflows=[queued]) as engine:
+        run = await engine.options(queue=SERIAL).start(queued, "a", "thread", None)
+        await until(has_begun.is_set, every_s=0.001)
+
+        await run.terminate()
+        await pass_time(2 * WARN_AFTER_S)
+        may_return.set()
+
+    assert caplog.text.count("run a/1 has ended, so that run keeps its slot in queue 'serial'") == 1
