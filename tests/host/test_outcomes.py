@@ -75,3 +75,21 @@ def test_a_cancelled_child_gives_its_real_outcome(open_host):
 
     assert host.result("parent") == "completed anyway"
     assert host.close() == 0
+
+
+def test_a_parent_that_returns_before_its_child_is_held(open_host):
+    async def receipt(ctx):
+        return await ctx.op("wait", name="send")
+
+    async def parent(ctx):
+        child = ctx.op("child", workflow="receipt", workflow_id="child")
+        await ctx.op("child_started", child=child.id)
+
+    host = open_host([parent, receipt], dir=":memory:")
+    host.start(parent, "parent")
+
+    held = wait_until(lambda: host.call("GET", "/runs/parent").get("held"))
+
+    assert "unawaited-child" in str(held)
+    assert host.call("GET", "/runs/child")["status"] == "running"
+    assert host.close() == 0
