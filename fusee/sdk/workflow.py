@@ -40,8 +40,8 @@ R_co = TypeVar("R_co", covariant=True)
 
 Retention = str | timedelta | float | None
 RETENTION_S_MIN = 60
-"""The shortest retention. Deleting a run also forgets its request ID. A replica retries a start
-for half a minute, and a retry with a forgotten ID would start a second run (ID-2)."""
+"""The shortest retention. A replica retries a start for half a minute, and only a run that is kept
+can answer that retry (ID-2)."""
 WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 
 

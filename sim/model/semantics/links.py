@@ -190,10 +190,19 @@ class Links:
             for run, index in states
         }
 
+    def _has_started_deleted_run(self, parent: RunModel, op: Operation, end: Finished) -> bool:
+        """Return whether a start has lost its receipt, and its run may be gone at the repeat."""
+        call = parent.original_of(op)[0].key, op.position
+        starts = (run.started for run in self._by_id.get(op.details["id"], []))
+        has_started = any((one.parent, one.parent_position) == call for one in starts)
+        return has_started and self._may_be_deleted(op.details["id"], end.batch[-1])
+
     def _check_child_outcome(self, parent: RunModel, op: Operation, end: Finished) -> None:
         child = self._child_of(op)
         if child is None:
             refusals = self._refusals(parent, op, end) - {""}
+            if self._has_started_deleted_run(parent, op, end):
+                refusals.add("AlreadyFinished")
             if _has_copied_cancellation(parent, op):
                 refusals = {"StepCancelled"}
             require(end.result.error in refusals, f"the start can only fail with {refusals}")
