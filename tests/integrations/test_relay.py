@@ -301,7 +301,7 @@ def test_a_start_that_may_have_outlived_its_run_is_left_to_an_operator(app, outa
     write(app, "start", mail, "a", "once")
     Simulator([mail], seed=1).run(scenario)
 
-    assert (len(sent), rows_of(app)) == (1 + len(left), [])
+    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] if left else [])
 
 
 @on_sqlite
@@ -340,7 +340,7 @@ def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, 
     write(app, "start", mail, "a", "once")
     Simulator([mail], seed=1).run(scenario)
 
-    assert len(sent) == 1 + is_deleted
+    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] if is_deleted else [])
     assert ("may have started run a/1" in caplog.text) == is_deleted
     assert ("[outbox-start-repeats]" in caplog.text) == is_deleted
 
