@@ -112,7 +112,7 @@ def warn_of_difference(problem: str) -> None:
 
 
 def _warn(code: str, problem: str) -> None:
-    diagnose(code, f"{problem}. strict_context=True turns this warning into an error")
+    diagnose(code, problem)
 
 
 def _deep_fingerprint(root: Any) -> list[Any]:

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.api import requests
 from fusee.base import errors
-from fusee.base.logging import logger
 from fusee.integrations.outbox import MARK
 from fusee.sdk.workflow import RETENTION_S_MIN
 
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from fusee.integrations.outbox import OutboxRequest, Row
     from fusee.sdk.registry import Registry
 
-LOGGER = logger("fusee.database")
 CHECKED_RUNS_MAX = 100
 """The engine searches no more runs of an ID for a repeated signal."""
 CLOCK_MARGIN_US = 60_000_000
@@ -64,8 +62,6 @@ async def check_repeat(
         own = _retention_s(registry, request.workflow, request.version)
         retention_s = min(own or float("inf"), request.retention_s or float("inf"))
     if age_s < retention_s:
-        if isinstance(request, requests.StartRequest):
-            await _warn_if_deleted(caller, request.workflow_id)
         return
     workflow_id = request.workflow_id
     try:
@@ -92,22 +88,6 @@ async def check_repeat(
         " engine would not recognize another. Delete the row if its work was done, and otherwise"
         " clear is_refused"
     )
-
-
-async def _warn_if_deleted(caller: requests.Caller, workflow_id: str) -> None:
-    """Warn if the newest run is gone. A refusal would be wrong if it expired before the start."""
-    try:
-        await caller.call(requests.NewestRequest(workflow_id))
-    except errors.RunNotFound as error:
-        if error.gone:
-            LOGGER.diagnose(
-                "outbox-start-repeats",
-                "a start in fusee_outbox is sent again, although an earlier attempt may have"
-                " started run %s/%d, which is gone. If someone has deleted that run since the row"
-                " was written, check whether its work is done twice",
-                workflow_id,
-                error.gone,
-            )
 
 
 def _retention_s(registry: Registry, name: str, version: str) -> float | None:

@@ -32,7 +32,6 @@ from fusee.base.logging import logger
 from fusee.base.worker_report import StuckCalls
 from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
-from fusee.engine.commands.signal import RUNS_SINCE_MAX
 from fusee.engine.commands.start import storage_full_error
 from fusee.engine.encryption.policy import has_marker
 from fusee.engine.encryption.stored_keys import newest_key_id
@@ -398,38 +397,12 @@ class StoredCalls:
             self._core.gate.when(ticket, self._on_ended, workflow_id)
             return
         is_repeat = call.is_repeat or line.may_have_begun
-        if is_repeat and call.version is not None:
-            self._warn_if_forgotten(call)
         request = ExecuteStoredRequest(workflow_id, call.call, call.is_encrypted, is_repeat)
         code = None if call.version is None else (call.name, call.version)
         self._sent[shard] += 1
         self._sent_bytes[shard] += size_bytes
         line.is_sent, on_end = True, partial(self._on_answer, call, request, shard)
         self._router.route(PendingCall(on_end, 0, workflow_id, _encode(request), code, size_bytes))
-
-    def _warn_if_forgotten(self, start: CallStored) -> None:
-        """Warn if a repeated start may have had a run that has expired."""
-        table, workflow_id = self._core.table, start.workflow_id
-        age_s = (self._core.log.recent_us - start.at_us) / 1e6
-        if not any(
-            name == start.name and 0 < retention_s <= age_s
-            for worker in self._leases.workers.values()
-            for (name, _), retention_s in worker.retentions_s.items()
-        ):
-            return
-        last = table.peek_last_ordinal(workflow_id)
-        ordinals = range(last, max(last - RUNS_SINCE_MAX, 0), -1)
-        if all(table.committed_status(workflow_id, one) is not None for one in ordinals):
-            return
-        LOGGER.diagnose(
-            "stored-start-repeats",
-            "the stored start %r for %r may take effect a second time: it has waited for longer"
-            " than the workflow's retention, and a run of that ID is gone. Terminate the new run if"
-            " its work was done, and give the workflow a longer retention",
-            start.name,
-            workflow_id,
-            subject=(workflow_id, start.at_us),
-        )
 
     def _on_answer(
         self, call: CallStored, request: ExecuteStoredRequest, shard: int, end: Answer | Retry

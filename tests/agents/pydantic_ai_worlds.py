@@ -10,6 +10,7 @@ from pydantic_ai.models.function import DeltaToolCall, FunctionModel
 
 import fusee
 from fusee.integrations.pydantic_ai import FuseeDurability
+from tests.agents.settings import WARNING
 from tests.support.memory_worlds import opened
 
 
@@ -59,9 +60,9 @@ def workflow_of(converse):
 
 
 @asynccontextmanager
-async def started(converse):
+async def started(converse, **settings):
     chat = workflow_of(converse)
-    async with opened(chat) as world:
+    async with opened(chat, **WARNING, **settings) as world:
         yield world, await world.engine.start(chat, "chat")
 
 
@@ -69,9 +70,9 @@ async def steps_of(run):
     return [entry for entry in await run.journal() if entry.kind == "step"]
 
 
-async def outcome_of(converse):
+async def outcome_of(converse, **settings):
     """Return the result of a run, or the error that has failed it, and its steps."""
-    async with started(converse) as (world, run):
+    async with started(converse, **settings) as (world, run):
         try:
             result = await world.finish(run.result())
         except fusee.WorkflowFailed as failed:
@@ -85,7 +86,7 @@ async def result_after_every_crash(converse):
         expected = await world.finish(run.result())
         names = [entry.name for entry in await run.journal()]
     for kept in range(1, len(world.log)):
-        async with opened(workflow_of(converse), log=world.log[:kept]) as later:
+        async with opened(workflow_of(converse), log=world.log[:kept], **WARNING) as later:
             run = later.engine.get("chat", "chat")
             assert await later.finish(run.result()) == expected, f"after {kept} commits"
             assert sorted(entry.name for entry in await run.journal()) == sorted(names)

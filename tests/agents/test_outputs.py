@@ -113,9 +113,9 @@ class Handle(Plain):
     lock: SkipJsonSchema[asyncio.Lock] = Field(default_factory=asyncio.Lock)
 
 
-@pytest.mark.parametrize(("output_type", "lines"), [(Handle, 1), (Ticket, 0), (Plain, 0)])
+@pytest.mark.parametrize(("output_type", "lines"), [(Handle, 2), (Ticket, 0), (Plain, 0)])
 @in_loop
-async def test_the_log_says_once_that_an_output_cannot_be_recorded(output_type, lines, caplog):
+async def test_the_log_says_that_an_output_cannot_be_recorded(output_type, lines, caplog):
     caplog.set_level("INFO", "fusee")
 
     await outputs_of(with_pydantic_ai(output_type, custom_output_args=ANSWER))

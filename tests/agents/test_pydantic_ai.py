@@ -233,7 +233,9 @@ async def test_the_error_for_large_images_names_the_request_or_the_tool(mebibyte
     async def draw() -> BinaryContent:
         return BinaryContent(bytes(mebibytes * 2**20), media_type="image/png")
 
-    error, _ = await outcome_of(durable(scripted(*[[("draw", {})]] * 3), tools=[draw]))
+    error, _ = await outcome_of(
+        durable(scripted(*[[("draw", {})]] * 3), tools=[draw]), strict=False
+    )
 
     assert isinstance(error, fusee.PayloadTooLarge)
     assert named in str(error)

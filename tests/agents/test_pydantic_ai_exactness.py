@@ -42,6 +42,7 @@ from tests.agents.pydantic_ai_worlds import (
     scripted,
     workflow_of,
 )
+from tests.agents.settings import WARNING
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 
@@ -327,7 +328,7 @@ def simulated(converse, *, tokens=None):
         await sim.crash()
         return await run.result(), tokens and [item.value async for item in run.read(tokens)]
 
-    return Simulator([chat := workflow_of(then_wait)]).run(scenario)
+    return Simulator([chat := workflow_of(then_wait)], **WARNING).run(scenario)
 
 
 @pytest.mark.parametrize(

@@ -90,7 +90,7 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
         for _, record in records_in(world.log[:size])
         if isinstance(record, Scheduled) and record.name == "helper.tool.act"
     )
-    async with opened(workflow_of(converse), log=world.log[:kept]) as later:
+    async with opened(workflow_of(converse), log=world.log[:kept], strict=False) as later:
         await later.finish(later.engine.get("chat", "chat").result())
 
     assert seen == [("user-0", "canary-0"), ("user-0", "canary-1")]

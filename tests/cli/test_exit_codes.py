@@ -167,12 +167,12 @@ def test_5_is_a_directory_of_another_format(fusee, shop_dir):
     data = bytearray(path.read_bytes())
     for copy in range(sb.COPY_COUNT):
         at = sb.copy_offset(copy)
-        data[at : at + 4096] = reformatted(bytes(data[at : at + 4096]), version=9)
+        data[at : at + 4096] = reformatted(bytes(data[at : at + 4096]), version=99)
     path.write_bytes(data)
 
     for command in (["list"], ["show", "order-1"], ["signal", "order-1", "go"]):
         result = fusee("runs", *command, "--dir", shop_dir)
-        ends(result, 5, "written in format 9", "Open the directory with the build that wrote it")
+        ends(result, 5, "written in format 99", "Open the directory with the build that wrote it")
 
 
 def reformatted(block, version):

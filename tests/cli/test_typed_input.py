@@ -100,14 +100,13 @@ def test_a_signal_that_stays_unread_is_buffered_with_a_warning(runs, owner):
     right = runs("signal", "order-1", "review", "true")
 
     waits = "which stays buffered; the run waits for 'review' (bool)\n"
-    assert misspelt.stdout == wrong_type.stdout == "signalled (durable)\n"
+    assert (misspelt.stdout, wrong_type.stdout) == ("signalled (durable)\n", "")
     assert (
         misspelt.stderr == f"fusee: warning: order-1/1 is not waiting for signal 'reveiw', {waits}"
     )
-    assert re.search(r"value of signal 'review' \(.*Expected `bool`, got `str`", wrong_type.stderr)
-    assert wrong_type.stderr.endswith(waits)
+    assert re.search(r"'review', so it was not sent.*Expected `bool`, got `str`", wrong_type.stderr)
     assert (to_many.exit_code, to_many.stderr) == (0, misspelt.stderr)
-    assert buffered == {"reveiw": 2, "review": 1}
+    assert buffered == {"reveiw": 2}
     assert (right.exit_code, right.stderr) == (0, "")
 
 
@@ -117,7 +116,7 @@ def test_the_type_of_a_signal_is_checked_for_a_run_that_was_not_in_memory(runs, 
         first.until_waiting("order-1", 3)
 
     offline = runs("signal", "order-1", "reveiw", "true")
-    with live(tmp_path):
+    with live(tmp_path, strict=False):
         wrong_type = runs("signal", "order-1", "review", "7")
 
     assert offline.stderr.endswith("'reveiw', which stays buffered; the run waits for 'review'\n")

@@ -48,8 +48,8 @@ class Order(Base):
     id: Mapped[int] = mapped_column(primary_key=True)
 
 
-async def run_once(step):
-    async with Engine.open(":memory:", workflows=[workflow := calling(step)]) as engine:
+async def run_once(step, **settings):
+    async with Engine.open(":memory:", workflows=[workflow := calling(step)], **settings) as engine:
         return await engine.run(workflow, "a", "a")
 
 

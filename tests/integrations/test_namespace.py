@@ -52,7 +52,7 @@ async def test_a_restored_engine_finds_the_results_of_forgotten_steps(
     await beside(document, "cluster", "new-id", tmp_path / "new", "--to", tmp_path / "newer")
 
     for directory in (tmp_path / "new", tmp_path / "newer"):
-        async with Engine.open(directory, workflows=[workflow]) as engine:
+        async with Engine.open(directory, workflows=[workflow], strict=False) as engine:
             await beside(document, "backup", "resume", "--dir", directory)
             assert await engine.run(workflow, "a", "a") == "a 1"
 

@@ -301,7 +301,7 @@ def test_a_start_that_may_have_outlived_its_run_is_left_to_an_operator(app, outa
     write(app, "start", mail, "a", "once")
     Simulator([mail], seed=1).run(scenario)
 
-    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] if left else [])
+    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] * len(left))
 
 
 @on_sqlite
@@ -328,7 +328,7 @@ def test_an_unsent_start_that_is_refused_for_an_expired_run_can_be_delivered(app
 @on_sqlite
 @with_one_driver
 @pytest.mark.parametrize("is_deleted", [False, True])
-def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, caplog):
+def test_a_start_that_has_reached_a_deleted_run_is_not_repeated(app, is_deleted):
     async def scenario(sim):
         await Outage(app).interrupt(sim, app.db)
         await sim.advance("2m")
@@ -340,9 +340,7 @@ def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, 
     write(app, "start", mail, "a", "once")
     Simulator([mail], seed=1).run(scenario)
 
-    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] if is_deleted else [])
-    assert ("may have started run a/1" in caplog.text) == is_deleted
-    assert ("[outbox-start-repeats]" in caplog.text) == is_deleted
+    assert (sent, errors_of(app)) == (["once"], [(True, "AlreadyFinished")] * is_deleted)
 
 
 @on_sqlite

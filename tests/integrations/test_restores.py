@@ -12,7 +12,7 @@ from tests.encryption.canaries import KEY
 from tests.integrations.apps import calling, on_sqlite, with_each_driver, with_one_driver
 from tests.integrations.test_namespace import check, keys
 from tests.integrations.test_steps import copied_before_any_run, entering
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.worker.deployment import deployed
 
 WARNING = "may be the result of another start"
@@ -36,6 +36,8 @@ async def forgetting(directory, *workflows, **options):
 
 @asynccontextmanager
 async def restored(directory, *workflows, **options):
+    """Yield the restored engine. It only warns of a step that may be repeated or left out."""
+    options.setdefault("strict", False)
     async with Engine.open(directory / "restored", workflows=workflows, **options) as engine:
         await beside(document, "backup", "resume", "--dir", directory / "restored")
         yield engine
@@ -84,7 +86,9 @@ async def test_the_origin_of_a_row_applies_to_children_and_continued_runs(
     for directory in await copied_before_any_run(app, tmp_path):
         with app.engine.begin() as connection:
             app.db.options(reuse=reuse).start(connection, parent, "a", "first")
-        async with Engine.open(directory, workflows=[parent, child], **AS_NEW) as engine:
+        async with Engine.open(
+            directory, workflows=[parent, child], **AS_NEW, strict=False
+        ) as engine:
             await app.db.relay(engine).drain()
             await engine.get(parent, "a").result()
 
@@ -108,7 +112,7 @@ async def test_a_row_that_is_written_again_for_an_id_that_completes_once_is_not_
     workflow = calling(entering(app, []))
 
     for opened in (forgetting, restored):
-        async with opened(tmp_path, workflow, key=KEY) as engine:
+        async with opened(tmp_path, workflow, key=KEY, strict=False) as engine:
             assert await run_row(app, engine, workflow, "order", "a", **options) == "a 1"
 
     assert (app.entries(), caplog.text.count(WARNING)) == (["a"], 1)
@@ -126,7 +130,7 @@ async def test_rows_of_different_ids_both_do_their_work_in_a_child_of_one_id(app
         await ctx.options(reuse="allow").child(child, "balance", name)
 
     for opened, workflow_id in ((forgetting, "order-1"), (restored, "order-2")):
-        async with opened(tmp_path, parent, child) as engine:
+        async with opened(tmp_path, parent, child, strict=False) as engine:
             await run_row(app, engine, parent, workflow_id, "a")
 
     assert app.entries() == ["a", "a"]
@@ -208,7 +212,7 @@ async def test_a_debounced_run_has_the_origin_of_its_last_start(app, tmp_path):
     workflow = calling(entering(app, []))
 
     for directory in await copied_before_any_run(app, tmp_path):
-        async with Engine.open(directory, workflows=[workflow]) as engine:
+        async with Engine.open(directory, workflows=[workflow], strict=False) as engine:
             await engine.options(request_id="same", debounce="1h").start(workflow, "a", "a")
             await engine.options(request_id=directory.name, debounce=0.001).run(workflow, "a", "a")
 
@@ -225,7 +229,7 @@ async def test_without_two_request_ids_the_stored_result_is_returned_with_a_warn
     workflow, directories = calling(entering(app, [])), await copied_before_any_run(app, tmp_path)
 
     for directory, request_id in zip(directories, request_ids, strict=True):
-        async with Engine.open(directory, workflows=[workflow]) as engine:
+        async with Engine.open(directory, workflows=[workflow], strict=False) as engine:
             assert await run(engine, workflow, request_id) == "a 1"
 
     assert (app.entries(), caplog.text.count(WARNING)) == (["a"], 1)
@@ -234,9 +238,7 @@ async def test_without_two_request_ids_the_stored_result_is_returned_with_a_warn
 @on_sqlite
 @with_one_driver
 @in_loop
-async def test_a_restored_engine_repeats_work_for_a_reset_and_for_a_forgotten_request_id(
-    app, tmp_path
-):
+async def test_a_restored_engine_repeats_work_for_a_reset_and_for_a_deleted_id(app, tmp_path):
     workflow = calling(entering(app, []))
     async with forgetting(tmp_path, workflow) as engine:
         await run(engine, workflow, "lost", "lost")
@@ -246,7 +248,7 @@ async def test_a_restored_engine_repeats_work_for_a_reset_and_for_a_forgotten_re
         await (await engine.get(workflow, "a").reset(to=1, repeat_effects=True)).result()
         for ordinal in (1, 2):
             await engine.delete("a", ordinal)
-        await run(engine, workflow, "nightly")
+        await run(engine, workflow, "next night")
         assert app.entries() == ["a", "a", "a", "lost"]
 
         for _ in range(2):
@@ -339,9 +341,29 @@ async def test_a_stored_result_that_follows_a_signal_is_returned_with_a_warning(
         return await ctx.step(step, "a")
 
     for opened in (forgetting, restored):
-        async with opened(tmp_path, order) as engine:
+        async with opened(tmp_path, order, strict=False) as engine:
             handle = await engine.options(request_id="same").start(order, "a")
             await handle.signal("go", 1)
             assert await handle.result() == "a 1"
 
     assert caplog.text.count("another signal or update") == 1
+
+
+@with_one_driver
+@in_loop
+async def test_by_default_a_doubtful_result_holds_its_run_until_an_operator_accepts_it(
+    app, tmp_path
+):
+    workflow, code = calling(entering(app, [])), "stored-result-of-other-run"
+    async with forgetting(tmp_path, workflow) as engine:
+        result = await engine.run(workflow, "a", "a")
+
+    async with restored(tmp_path, workflow, strict=None) as engine:
+        held = await engine.start(workflow, "a", "a")
+        info = await until(held.describe, lambda info: info.held, every_s=0.01)
+        await beside(
+            document, "runs", "retry", "a", "--accept", code, "--dir", tmp_path / "restored"
+        )
+
+        assert (info.held, await held.result()) == (f"diagnostic:{code}", result)
+    assert app.entries() == ["a"]

@@ -119,7 +119,7 @@ async def test_closing_a_session_with_changes_gets_a_warning(app, method, warnin
         await settled(getattr(sql.session, method)())
         await settled(sql.session.close())
 
-    await run_once(deposit)
+    await run_once(deposit, strict=False)
 
     assert caplog.text.count("closed its session with uncommitted changes") == warnings
 
@@ -199,7 +199,7 @@ async def test_two_sessions_commit_and_roll_back_in_any_order(app):
                 pending[who], is_buried[who] = [], False
         kept.extend(pending[0] + pending[1])
 
-    await run_once(deposit)
+    await run_once(deposit, strict=False)
 
     assert sorted(balances(app)) == sorted(kept)
 
@@ -229,7 +229,9 @@ async def test_a_helper_uses_the_scoped_session_as_it_does_elsewhere(app, fails)
         if fails:
             raise ValueError
 
-    await (failure_of(run_once(deposit)) if fails else run_once(deposit))
+    await (
+        failure_of(run_once(deposit, strict=False)) if fails else run_once(deposit, strict=False)
+    )
 
     assert sorted(balances(app)) == ([] if fails else [1, 2, 3, 4])
 
@@ -285,7 +287,9 @@ async def test_a_write_through_another_session_gets_one_warning(app, use, warnin
             await settled(other.execute(sa.text("INSERT INTO own VALUES (1)")))
         await settled(other.close())
 
-    async with Engine.open(":memory:", workflows=[workflow := calling(deposit)]) as engine:
+    async with Engine.open(
+        ":memory:", workflows=[workflow := calling(deposit)], strict=False
+    ) as engine:
         for name in "ab":
             await engine.run(workflow, name, name)
 
@@ -294,19 +298,19 @@ async def test_a_write_through_another_session_gets_one_warning(app, use, warnin
 
 @with_sqlalchemy
 @in_loop
-async def test_under_strict_such_a_step_commits_nothing_and_holds_its_run(app, tmp_path):
+async def test_by_default_such_a_step_commits_nothing_and_holds_its_run(app, tmp_path):
     @app.step
     async def deposit(sql, name: str) -> None:
         await sql.enter(name)
         maker(app, app.engine)().add(Account(cents=1))
 
     workflow = calling(deposit)
-    async with Engine.open(tmp_path / "d", workflows=[workflow], strict=True) as engine:
+    async with Engine.open(tmp_path / "d", workflows=[workflow]) as engine:
         run = await engine.start(workflow, "a", "a")
         info = await until(run.describe, lambda info: info.held, every_s=0.01)
     assert (info.held, app.entries()) == ("diagnostic:write-outside-transaction", [])
 
-    async with Engine.open(tmp_path / "d", workflows=[workflow]) as engine:
+    async with Engine.open(tmp_path / "d", workflows=[workflow], strict=False) as engine:
         await engine.get(workflow, "a").result()
     assert app.entries() == ["a"]
 
@@ -378,7 +382,7 @@ async def test_a_decorator_may_commit_the_scoped_session_after_the_step(app, cap
         deposit(name)
         scoped.commit()
 
-    await run_once(committing)
+    await run_once(committing, strict=False)
 
     assert balances(app) == [1]
     assert "unless other code commits them" in caplog.text

@@ -206,7 +206,7 @@ async def test_a_write_through_another_alias_gets_one_warning(app, tmp_path, cap
         other._disconnect()
         return counts
 
-    assert await run_once(escape) == [0, 1, 1]
+    assert await run_once(escape, strict=False) == [0, 1, 1]
 
 
 @with_django
@@ -350,7 +350,7 @@ def inside_atomic(app, step):
 @with_django
 @in_loop
 async def test_atomic_above_a_step_gets_a_warning(app, caplog):
-    await run_once(inside_atomic(app, entering(app, [])))
+    await run_once(inside_atomic(app, entering(app, [])), strict=False)
 
     assert app.entries() == ["a"]
     assert "Remove the atomic above @db.step" in caplog.text
@@ -405,7 +405,7 @@ async def test_a_callback_that_hangs_delays_the_result_until_the_timeout(app, is
             yield
 
     workflow = calling(inside()(ship) if is_nested else ship, timeout="1h")
-    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+    async with Engine.open(":memory:", workflows=[workflow], strict=False) as engine:
         try:
             run = await engine.start(workflow, "a", "a")
             await until(is_called.is_set, every_s=0.01)

@@ -82,7 +82,7 @@ async def test_a_repeated_call_returns_the_stored_result_with_its_type(app, tmp_
         return (await ctx.step(enter, "a")).at.day
 
     for directory in await copied_before_any_run(app, tmp_path):
-        async with Engine.open(directory, workflows=[order]) as engine:
+        async with Engine.open(directory, workflows=[order], strict=False) as engine:
             assert await engine.run(order, "a/1") == 1
 
     assert app.entries() == ["a"]
@@ -175,8 +175,8 @@ async def test_two_calls_with_one_key_overlap_and_both_return_one_result(app, tm
 
     workflow = calling(enter)
     async with (
-        Engine.open(one, workflows=[workflow]) as old,
-        Engine.open(two, workflows=[workflow]) as new,
+        Engine.open(one, workflows=[workflow], strict=False) as old,
+        Engine.open(two, workflows=[workflow], strict=False) as new,
     ):
         first = await old.start(workflow, "a", "a")
         await until(lambda: calls, every_s=0.02)
@@ -213,7 +213,9 @@ async def test_a_result_that_cannot_be_stored_rolls_the_step_back(app):
         await sql.enter(name)
         return object()
 
-    async with Engine.open(":memory:", workflows=[workflow := calling(enter)]) as engine:
+    async with Engine.open(
+        ":memory:", workflows=[workflow := calling(enter)], strict=False
+    ) as engine:
         error = await failure_of(engine.run(workflow, "a", "a"))
 
     assert isinstance(error, fusee.EncodeError)
@@ -326,7 +328,7 @@ async def test_with_a_key_the_result_is_encrypted_and_survives_a_rotation(app, t
     workflow = calling(entering(app, []))
 
     for directory, keys in ((one, [KEY]), (two, [OTHER_KEY, KEY])):
-        async with Engine.open(directory, workflows=[workflow], key=keys) as engine:
+        async with Engine.open(directory, workflows=[workflow], key=keys, strict=False) as engine:
             assert await engine.run(workflow, "a", canary("x")) == f"{canary('x')} 1"
 
     assert len(rows := app.column("SELECT result FROM fusee_results")) == 2

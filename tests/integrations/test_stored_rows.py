@@ -30,7 +30,7 @@ async def test_stored_requests_are_delivered_and_a_stored_result_is_returned(app
         app.query(f"INSERT INTO fusee_outbox VALUES ({values})")
     workflow = calling(entering(app, []))
 
-    async with Engine.open(":memory:", workflows=[cart, workflow]) as engine:
+    async with Engine.open(":memory:", workflows=[cart, workflow], strict=False) as engine:
         namespace = await engine.runtime.client.call(NamespaceRequest())
         app.query(f"INSERT INTO fusee_results VALUES ('{namespace}', 'b/1/1', x'{RESULT}', 0, 0)")
 

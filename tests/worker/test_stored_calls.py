@@ -446,7 +446,9 @@ async def brief(ctx: Context) -> None:
 
 @pytest.mark.parametrize("expires", [False, True])
 @with_manual_time
-async def test_a_repeated_start_warns_if_its_run_may_have_expired(tmp_path, caplog, expires):
+async def test_a_start_whose_answer_is_lost_is_not_repeated_after_its_run_expires(
+    tmp_path, expires
+):
     async with deployed(tmp_path) as site:
         client = await site.join()
         await client.options(wait_for_worker=False).start(brief, "run")
@@ -461,5 +463,4 @@ async def test_a_repeated_start_warns_if_its_run_may_have_expired(tmp_path, capl
         await site.start_server()
         await in_time(until(lambda: stored_in(site).count == 0))
 
-        assert await client.count("run = 2") == expires
-    assert caplog.text.count("may take effect a second time") == expires
+        assert await client.count("run = 2") == 0

@@ -112,14 +112,6 @@ ENTRIES = (
         "Correct the cause, and repeat the call with `fusee calls retry`.",
     ),
     Diagnostic(
-        "stored-start-repeats",
-        "A stored start has waited for longer than its workflow's retention, and may take effect"
-        " a second time.",
-        "Terminate the new run if its work was done, and give the workflow a longer retention.",
-        is_strict=True,
-        per="start",
-    ),
-    Diagnostic(
         "schedule-skipped",
         "A schedule has skipped some of its times.",
         "See the reason in the message, and backfill the times that need a run.",

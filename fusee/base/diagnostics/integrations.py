@@ -46,14 +46,6 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
-        "outbox-start-repeats",
-        "A start in the outbox is sent again, although an earlier attempt may have started a run"
-        " that is gone.",
-        "If someone has deleted that run, check whether its work is done twice.",
-        is_strict=True,
-        languages=PYTHON,
-    ),
-    Diagnostic(
         "outbox-row-not-encrypted",
         "The relay has a key, but a row of the outbox is not encrypted.",
         "Give the key to the `Database` that writes the rows.",

@@ -66,7 +66,7 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         tool_timeout: The time limit of one attempt of those steps.
         shared: The classes of the clients and connections in `deps`. A step gets their instances
             themselves, and a copy of everything else.
-        strict_context: Raise `UserError` instead of logging a warning when a step changes state
+        strict_context: Raise `UserError` instead of holding the run when a step changes state
             that the journal does not record, such as a list behind a function in `deps`, or when a
             tool or a hook would get another value than in a plain agent.
         long_chats: Whether a model request of more than 4 MiB goes on instead of raising

@@ -47,7 +47,7 @@ class ContextRules:
             raise Unrecordable(f"The step {step!r} {difference}.")
         diagnose(
             "agent-differs",
-            f"step {step!r} {difference}. strict_context=True makes this warning an error",
+            f"step {step!r} {difference}",
         )
 
 

@@ -100,7 +100,7 @@ def test_the_owner_answers_every_request(tmp_path):
 
 
 def test_a_signal_known_with_another_value_says_so(tmp_path):
-    with live(tmp_path) as owner:
+    with live(tmp_path, strict=False) as owner:
         owner.start(shop.checkout, "order-1", "tea")
         owner.until_waiting("order-1", 3)
         assert ask(tmp_path, SendSignal("order-1", "later", b"1", "x")) == SignalAck(False)

@@ -34,6 +34,7 @@ from tests.agents.langgraph.support import effects, items_of, tokens, workflow_o
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 from tests.support.waiting import until
+from tests.support.web_token import authorization
 
 EMPTY = {"done": []}
 
@@ -499,7 +500,7 @@ async def test_the_page_shows_the_running_node_and_no_checkpoint():
         await entered.wait()
         transport = httpx.ASGITransport(engine.web)
         async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
-            page = (await client.get("/run?id=r")).text
+            page = (await client.get("/run?id=r", headers=authorization())).text
 
     assert "look_up" in page
     assert 'id="stream-langgraph.nodes"' in page

@@ -13,6 +13,7 @@ from openai import AsyncOpenAI, DefaultAsyncHttpxClient
 
 import fusee
 from fusee.integrations.openai_agents import durable
+from tests.agents.settings import WARNING
 
 APIS = (OpenAIResponsesModel, OpenAIChatCompletionsModel)
 AT_ONCE = fusee.Retry(3, initial="1ms")
@@ -80,7 +81,7 @@ async def started(code, path=":memory:", **settings):
         result = await code()
         return result
 
-    async with fusee.Engine.open(path, workflows=[chat], **settings) as engine:
+    async with fusee.Engine.open(path, workflows=[chat], **WARNING | settings) as engine:
         yield await engine.options(on_conflict="use_existing").start(chat, "chat")
 
 
@@ -102,10 +103,10 @@ def converse(code, **settings):
     return asyncio.run(main())
 
 
-def ask(agent, question="hi", **arguments):
+def ask(agent, question="hi", *, strict=None, **arguments):
     """Return the conversation of one question, whose result is the final output."""
 
     async def code():
         return (await Runner.run(agent, question, **arguments)).final_output
 
-    return converse(code)
+    return converse(code, strict=strict)

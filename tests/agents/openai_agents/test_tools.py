@@ -161,7 +161,7 @@ def test_a_result_that_is_too_large_is_an_error_and_not_text(decorate):
     with pytest.raises(
         DurabilityError, match=r"tool 'dump': it has run, but its result has 5,.*Images and files"
     ):
-        ask(assistant(call("dump"), "Sorry.", tools=[dump]))
+        ask(assistant(call("dump"), "Sorry.", tools=[dump]), strict=False)
 
 
 def test_a_request_that_is_too_large_names_the_agent_and_the_tool():
@@ -175,7 +175,7 @@ def test_a_request_that_is_too_large_names_the_agent_and_the_tool():
 
 def test_an_answer_that_is_too_large_names_the_agent():
     with pytest.raises(fusee.PayloadTooLarge, match="the model's answer to agent 'Assistant'"):
-        ask(assistant("x" * 5 * 2**20))
+        ask(assistant("x" * 5 * 2**20), strict=False)
 
 
 def test_a_context_that_is_too_large_names_the_tool():

@@ -297,8 +297,7 @@ def test_the_same_signal_id_twice_is_one_signal_and_the_first_value_stands(
         "id": "webhook-88",
         "value_differs": False,
     }
-    assert json.loads(second.stdout)["value_differs"]
-    assert "another value" in second.stderr
+    assert (second.exit_code, "another value" in second.stderr) == (5, True)
     shown = lines_of(fusee("runs", "show", "order-1", "--dir", shop_dir))
     assert shown[-1].startswith("unread signals: note ×1 ")
 

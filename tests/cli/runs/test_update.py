@@ -9,7 +9,7 @@ from tests.support.fakes.owners import live
 
 
 def test_an_update_prints_its_result_and_a_repeated_id_prints_it_again(fusee, tmp_path):
-    with live(tmp_path / "data", [account]) as owner:
+    with live(tmp_path / "data", [account], strict=False) as owner:
         owner.start(account, "a")
         target = ("--dir", tmp_path / "data")
 
