@@ -139,7 +139,7 @@ def _may_be_size(name: str) -> bool:
 def _has_other_item(old: Any, now: Any, later: Any, name: str, numbers: list[_Number]) -> bool:
     """Return whether a part that varies from call to call has changed. Collect the numbers."""
     kind = class_of(now)
-    if old == now == later:
+    if old == now == later or name.endswith("_sha256"):  # A digest hides which part has changed.
         return False
     if kind is type(old) is type(later):
         if kind is dict:

@@ -124,7 +124,7 @@ async def test_a_jump_that_the_engine_ignores_is_a_problem_until_it_is_repaired(
 @in_loop
 async def test_runs_schedules_and_reports_have_the_real_time_after_a_correction():
     await live_a_year_ahead()
-    async with opened() as engine:
+    async with opened(strict=False) as engine:
         date = now() + 2 * YEAR
         pending = await engine.start(remind, "pending", date)
         began = now()
@@ -178,11 +178,10 @@ async def test_the_operator_learns_which_runs_keep_their_old_clock(caplog):
 
         await engine.run(today, "after")
         await engine.get(twice, "open").signal("go")
-        await engine.get(twice, "open").result()
+        info = await until(engine.get(twice, "open").describe, lambda info: info.held)
 
-    [line] = [one for one in caplog.messages if "keeps its old clock" in one]
-    assert line.startswith("open/1 keeps its old clock, which is 365.0 days ahead")
-    assert line.endswith("[old-clock]")
+    assert info.held == "diagnostic:old-clock"
+    assert "open/1 keeps its old clock, which is 365.0 days ahead" in caplog.text
 
 
 @in_loop

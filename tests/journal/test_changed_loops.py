@@ -33,6 +33,7 @@ SAME_WORK = {
     "an equal call": ({"size": 2}, {"size": 4}, {"size": 4}),
     "a new field": ({"page": 0}, {"page": 0, "size": 4}, {"page": 1, "size": 4}),
     "a conversation": (HISTORY, NEW_HISTORY, [*NEW_HISTORY, {"role": "user", "text": "Bye"}]),
+    "a digest": tuple({"request_sha256": digest} for digest in ("a1", "b2", "c3")),
     "more tools": tuple({"turn": n, "tools": [*t]} for n, t in ((1, "a"), (1, "ab"), (2, "ab"))),
 }
 

@@ -88,7 +88,7 @@ def test_a_new_result_that_its_hook_rejects_fails_the_step(scan, pool):
     async def returns(ctx: fusee.Context, upload: Upload) -> None:
         await ctx.options(pool=pool).step(store_and_return, upload)
 
-    with fusee.Engine.open(":memory:", workflows=[returns]) as engine:
+    with fusee.Engine.open(":memory:", workflows=[returns], strict=False) as engine:
         engine.serve("p", steps=[store_and_return])
         with pytest.raises(fusee.WorkflowFailed, match="No such file"):
             engine.sync.run(returns, "a", Upload(scan))

@@ -6,7 +6,8 @@ import asyncio
 import functools
 from typing import TYPE_CHECKING
 
-from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.admin.error_mapping import refusal_of
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
 from fusee.embed.engine import Engine
 from fusee.offline.directory import read_superblock
 from fusee.runtime.backends.standalone import open_directory_backend
@@ -48,6 +49,9 @@ def with_engine[R](
 
     async def carry() -> R:
         async with engine:
-            return await use(engine.runtime.client)
+            try:
+                return await use(engine.runtime.client)
+            except ValueError as error:  # An owner answers it with the same refusal.
+                raise failure_of_refusal(refusal_of(error), changes=True) from None
 
     return asyncio.run(carry())
