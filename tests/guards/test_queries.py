@@ -207,6 +207,23 @@ async def test_a_handler_that_reads_is_answered_and_leaves_no_cache(make_state):
         assert await final_state(world, run) == repr(make_state()[1]())
 
 
+@pytest.mark.parametrize("state", ["finished", "paused"])
+@pytest.mark.parametrize(("make_state", "answer"), [(pops, None), (fills_a_property, 2)])
+@in_loop
+async def test_each_waiting_query_of_a_run_that_is_not_live_gets_the_recorded_state(
+    make_state, answer, state
+):
+    async with opened(flow := flow_of(make_state)) as world:
+        run = await world.engine.start(flow, "a")
+        await world.settle()
+        await (final_state(world, run) if state == "finished" else run.pause())
+
+        queries = (run.query("ask") for _ in range(3))
+        answers = await world.finish(asyncio.gather(*queries, return_exceptions=True))
+
+    assert [None if isinstance(one, ReadOnlyViolation) else one for one in answers] == [answer] * 3
+
+
 def flow_that_changes_later(pick):
     @workflow(name="desk")
     async def desk(ctx: Context) -> None:
