@@ -30,7 +30,7 @@ from fusee.record.codec.exact import differ_only_in_order
 from fusee.record.kinds import OpKind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from fusee.journal.history import History
     from fusee.record.codec.signature import CallSignature
@@ -124,13 +124,14 @@ class _Positions:
 class ChangedInputs:
     """The calls of one replay that passed another input than the recorded one.
 
-    It has at most seven entries for each position, so the limit of a journal bounds it.
+    It has at most eight entries for each position, so the limit of a journal bounds it.
     """
 
     __slots__ = (
         "_build",
         "_builds",
         "_changes",
+        "_judged",
         "_only_passed",
         "_only_recorded",
         "_other_version_at",
@@ -153,6 +154,7 @@ class ChangedInputs:
         self._only_recorded = _Positions()
         self._only_passed = _Positions()
         self._changes: dict[int, Change] = {}
+        self._judged: dict[int, Change] = {}
         self._unclassified: list[tuple[int, bytes, bytes]] = []
         """The position and both inputs of each change by another build in the present turn."""
         self.move: Move | None = None
@@ -160,24 +162,30 @@ class ChangedInputs:
         self.reordering: Move | None = None
         """The first of the reorderings that a deploy explains least."""
         self.varying: Change | None = None
-        """The first change that an earlier replay has made otherwise."""
+        """The first change that only one of two replays has made, or each in another way."""
         self.loops = ChangedLoops()
 
     def changes(self) -> Iterable[Change]:
         """Return the changes that the log should mention, in the order of their calls."""
         return self._changes.values()
 
-    def positions(self) -> Collection[int]:
-        """Return the positions of those changes."""
-        return self._changes.keys()
+    def judged(self) -> Mapping[int, Change]:
+        """Return by position those of the changes that may hold the run (J-28, J-29)."""
+        return self._judged
 
-    def digests(self) -> dict[int, bytes]:
-        """Return what the code has passed at those positions, for `compare` in the next replay."""
-        return {position: change.digest for position, change in self._changes.items()}
+    def allow_varying(self, position: int) -> None:
+        """Have a change only logged, because nothing but its call gets the varying value."""
+        self._judged.pop(position, None)
 
-    def compare(self, earlier: Mapping[int, bytes]) -> None:
-        """Set `varying` if an earlier replay has passed other inputs than this one."""
-        differing = (one for one in self.changes() if earlier.get(one.position) != one.digest)
+    def compare(self, earlier: Sequence[Change]) -> None:
+        """Set `varying` if an earlier replay has judged other changes than this one."""
+        later = self._judged.values()
+        digests = [{one.position: one.digest for one in each} for each in (earlier, later)]
+        differing = (
+            change
+            for change in chain(earlier, later)
+            if digests[0].get(change.position) != digests[1].get(change.position)
+        )
         self.varying = next(differing, None)
 
     def add(
@@ -188,7 +196,7 @@ class ChangedInputs:
             return  # Rust, for example, writes the keys of a hash map in a random order.
         if not is_expected:
             change = Change(callee, position, self._recorder(position), _digest(passed))
-            self._changes[position] = change
+            self._changes[position] = self._judged[position] = change
             if change.recorder.relation is Relation.OTHER:
                 self._unclassified.append((position, recorded, passed))
         if (recorded_at := self._only_recorded.take(callee, passed)) is not None:
@@ -211,6 +219,7 @@ class ChangedInputs:
         recorder = max(self._recorder(recorded_at), self._recorder(passed_at), key=_relation)
         move = Move(callee, recorded_at, passed_at, recorder)
         self._changes.pop(passed_at, None)
+        self._judged.pop(passed_at, None)
         outcome = self._outcomes.get(recorded_at)
         if outcome is None or outcome != self._outcomes.get(passed_at):
             self.move = self.move or move

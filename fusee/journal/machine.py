@@ -258,7 +258,7 @@ class Machine:
     def _has_moved(self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes) -> bool:
         """Note that the next call passes a changed input. Set `mismatch` if it has moved (J-13)."""
         # A late import (LI-1).
-        from fusee.journal.changed_inputs import JAVA_CAPTURES, ChangedInputs, callee_of
+        from fusee.journal.changed_inputs import JAVA_CAPTURES, callee_of
 
         history, position, callee = self.history, self.next_position, callee_of(op, name, target)
         assert history is not None
@@ -268,9 +268,7 @@ class Machine:
             return False
         if op == _STEP and self._needs_full_replay(name, data):
             return True
-        changed = self.changed_inputs = self.changed_inputs or ChangedInputs(
-            history, self.facts.build
-        )
+        changed = self._changes()
         # Code often derives an input from its own ID, which a fork has changed (RE-9).
         is_forked = history.reset is not None and position < history.reset.forked_at
         changed.add(callee, position, recorded, data, is_expected=is_forked)
@@ -278,6 +276,14 @@ class Machine:
         if holds and changed.move is not None:
             self.mismatch = moved_input(self.facts, changed.move, self.locate(), is_new=False)
         return self.mismatch is not None
+
+    def _changes(self) -> ChangedInputs:
+        """Return `changed_inputs`, and create it on first use."""
+        from fusee.journal.changed_inputs import ChangedInputs  # A late import (LI-1).
+
+        assert self.history is not None
+        self.changed_inputs = self.changed_inputs or ChangedInputs(self.history, self.facts.build)
+        return self.changed_inputs
 
     def _note_in_loop(
         self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes
@@ -287,7 +293,7 @@ class Machine:
 
         changed, position = self.changed_inputs, self.next_position
         assert changed is not None
-        callee, is_changed = callee_of(op, name, target), position in changed.positions()
+        callee, is_changed = callee_of(op, name, target), position in changed.judged()
         is_judged = self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
         if is_judged and (is_changed or changed.loops.has(callee)):
             place = self.locate(), self.callers()
@@ -315,7 +321,7 @@ class Machine:
             self.mismatch = moved_input(self.facts, move, self.locate(), is_new=True)
         elif changed.move is None and changed.loops.has(callee):
             place = self.locate(), self.callers()
-            if position := changed.loops.broken_at(callee, place, data, changed.positions()):
+            if position := changed.loops.broken_at(callee, place, data, changed.judged()):
                 text = changed_loop_text(op, name, position, place[0])
                 self._warn("changed-loop", text, may_hold=self.checks_inputs)
         return self.mismatch is not None
@@ -538,21 +544,23 @@ class Machine:
                 self.mismatch = mismatch_at_rest(self.facts, history, following.position, rest())
         if self._time_reads is not None and self._time_reads.check_turn is not None:
             self._time_reads.check_turn()
-        if upcoming is None and self.changed_inputs is not None and self.mismatch is None:
-            self._compare_replays(self.changed_inputs)
+        if upcoming is None and self.mismatch is None:
+            if self._time_reads is not None and self._time_reads.hints.inputs:
+                self._changes().compare(self._time_reads.hints.inputs)
+            elif self.changed_inputs is not None:
+                self._ask_for_second_replay(self.changed_inputs)
 
-    def _compare_replays(self, changed: ChangedInputs) -> None:
-        """Ask for a second replay if inputs have changed, or compare that with the first (J-28)."""
-        hints = self.time_reads.hints
-        if hints.inputs is not None:
-            changed.compare(hints.inputs)
-        elif (
+    def _ask_for_second_replay(self, changed: ChangedInputs) -> None:
+        """Set `mismatch` if another replay must show whether the changed inputs vary (J-28)."""
+        if (
             self.checks_inputs
             and self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
-            and changed.positions()
+            and changed.judged()
             and self.policy.action("changed-input") != "ignore"
         ):
-            hints = msgspec.structs.replace(hints, inputs=changed.digests())
+            hints = msgspec.structs.replace(
+                self.time_reads.hints, inputs=tuple(changed.judged().values())
+            )
             self.mismatch = SecondReplayNeeded(hints)
 
     def unexpected(self, position: int) -> None:

@@ -16,6 +16,7 @@ from fusee.journal.skipped_inputs import FullReplayNeeded
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.journal.changed_inputs import Change
     from fusee.journal.history import History
     from fusee.journal.texts import RunFacts
     from fusee.record.kinds import AnyRecord, Completed, Drawn
@@ -30,8 +31,8 @@ class TimeHints(msgspec.Struct, frozen=True):
     """What the first reads of a host's program must return."""
     repeats: int = 0
     """How many replays have been abandoned because that program got other times."""
-    inputs: dict[int, bytes] | None = None
-    """The digests of the changed inputs that a complete replay with these hints has passed."""
+    inputs: tuple[Change, ...] = ()
+    """The changed inputs that a complete replay with these hints has passed."""
 
 
 class OtherTimesNeeded(FullReplayNeeded):

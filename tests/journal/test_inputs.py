@@ -76,6 +76,7 @@ def test_a_history_is_stored_once_and_replay_finds_the_same_inputs_and_sizes(sha
 def test_after_a_replay_the_next_input_is_a_delta_from_what_was_recorded():
     *inputs, last = conversation(SHAPES["growing"], turns=20)
     machine = replaying(recorded(inputs).out)
+    machine.checks_inputs = False  # Otherwise the changed loop would be held.
     for _ in inputs:
         machine.schedule(OpKind.STEP, "ask", b"x" * 5_000)
     machine.go_live()

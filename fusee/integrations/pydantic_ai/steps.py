@@ -228,7 +228,12 @@ class Call:
 
     def _call_step(self, ctx: fusee.Context, context: dict[str, Any]) -> fusee.Op[dict[str, Any]]:
         def call(input: dict[str, Any]) -> fusee.Op[dict[str, Any]]:
-            return ctx.step(self._name, self._step, input, context)
+            step = ctx.step(self._name, self._step, input, context)
+            changed = step.owner.machine.changed_inputs
+            if changed is not None and self._function is not None:
+                # Each validation may generate other arguments, and a tool gets the recorded ones.
+                changed.allow_varying(step.position)
+            return step
 
         data = self._input.data
         if not self._sends_history:

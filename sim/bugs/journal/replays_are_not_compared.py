@@ -1,6 +1,6 @@
 DESCRIPTION = "A run goes on although each replay passes another input (J-28)."
 MODULE = "fusee.journal.machine"
-FRAGMENT = "changed.compare(hints.inputs)"
+FRAGMENT = "self._changes().compare(self._time_reads.hints.inputs)"
 INSTEAD = "pass"
 LEVEL = "full"
 SCENARIO = "changed_inputs_skip_no_work"

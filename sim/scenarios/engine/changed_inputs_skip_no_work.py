@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import count
 from typing import TYPE_CHECKING
 
@@ -56,6 +57,7 @@ class Export:
 
 def play(play: EngineHarness) -> None:
     play.app(export := Export())
+    play.world.settings = replace(play.world.settings, is_strict=True)
     play.at(record="Scheduled", position=3).crash("landed")
     play.live()
     for export.mistake in ("changed-input", "changed-loop"):

@@ -149,6 +149,16 @@ async def test_an_input_that_differs_at_each_replay_holds_the_run(old, new):
     assert "each replay passes step 'bill' at position 1 another input" in held.text
 
 
+@pytest.mark.since_level(9, "an older run may have gone on with such inputs")
+@in_loop
+async def test_an_input_that_differs_only_in_the_first_replay_holds_the_run():
+    cents = iter([1, 2, 1])
+    code = [lambda ctx: ctx.step(bill, next(cents))]
+
+    async with replayed(await recorded(code, "v1"), code, "v1") as world:
+        assert world.held("a").reason == "diagnostic:changed-input"
+
+
 @pytest.mark.parametrize("settings", [{"strict": False}, {"check_inputs": False}])
 @in_loop
 async def test_settings_make_a_warning_of_such_an_input(caplog, settings):
