@@ -28,19 +28,18 @@ class Cleaner:
         return [short]
 
     async def drive(self, client: Client) -> None:
-        same = client.engine.options(request_id="the same")
         if client.life == 1:
-            await same.run(self.short, "one", "first")
+            await client.engine.run(self.short, "one", "first")
             await asyncio.sleep(STORED_S)
             await client.engine.delete("one", 1)
             await self._find_nothing(client)
-            again = await same.start(self.short, "one", "second")
+            again = await client.engine.start(self.short, "one", "second")
             client.expect((again.ordinal, again.input_differs), (2, False), "the next run")
             await again.result()
             await client.engine.delete("one")
             client.die()
         await self._find_nothing(client)
-        third = await same.start(self.short, "one", "third")
+        third = await client.engine.start(self.short, "one", "third")
         client.expect(third.ordinal, 3, "the ordinal of the run after a crash")
         client.expect(await third.result(), "third", "its result")
 
