@@ -150,6 +150,7 @@ async def test_an_input_that_differs_at_each_replay_holds_the_run(old, new):
 
 
 @pytest.mark.since_level(9, "an older run may have gone on with such inputs")
+@pytest.mark.stays("how often a run is replayed")
 @in_loop
 async def test_an_input_that_differs_only_in_the_first_replay_holds_the_run():
     cents = iter([1, 2, 1])
@@ -160,6 +161,7 @@ async def test_an_input_that_differs_only_in_the_first_replay_holds_the_run():
 
 
 @pytest.mark.parametrize("settings", [{"strict": False}, {"check_inputs": False}])
+@pytest.mark.stays("how often a run is replayed")
 @in_loop
 async def test_settings_make_a_warning_of_such_an_input(caplog, settings):
     async with replayed(await recorded(VARYING[0], "v1"), VARYING[1], "v1", **settings) as world:
@@ -251,7 +253,8 @@ async def test_a_deploy_gets_one_warning_for_each_step_and_build(caplog):
 
     async with replayed(log, new, "v2", "abc"):
         assert lines(caplog) == [("WARNING", "changed-by-deploy")] * 2
-        assert ["'notify'" in text for text in caplog.messages] == [True, False]
+        warnings = (text for text in caplog.messages if "[changed-by-deploy]" in text)
+        assert ["'notify'" in text for text in warnings] == [True, False]
 
 
 @in_loop
