@@ -152,7 +152,7 @@ def _has_other_item(old: Any, now: Any, later: Any, name: str, numbers: list[_Nu
             return old != now != later and _has_other_words(old, now, later)
         if kind is int:
             numbers.append(_Number(name, old, now, later))
-    return old != now != later
+    return bool(old != now != later)
 
 
 def _has_other_items(old: list[Any], now: list[Any], later: list[Any], numbers: Any) -> bool:

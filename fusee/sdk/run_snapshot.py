@@ -106,7 +106,7 @@ class Snapshot:
         self._contents: dict[int, tuple[object, Reader, Sequence[object]]] = {}
         found = list(roots)
         for one in found:  # The list grows meanwhile.
-            cls = class_of(one)
+            cls: type = class_of(one)
             if cls in _SCALARS or (read := _reader_of(cls)) is None:
                 continue
             if (key := id(one)) not in self._contents:

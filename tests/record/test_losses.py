@@ -142,7 +142,7 @@ def test_each_occurrence_of_a_loss_is_reported_without_data(reported, annotation
     codec.encode(value)
 
     (code, text), again = reported
-    assert code == ("lost-class" if annotation is Any and "plain" in words else "lossy-value")
+    assert code == ("lost-class" if "member" in words and "__" not in words else "lossy-value")
     assert again == (code, text)
     assert words in text
     assert "classified" not in text

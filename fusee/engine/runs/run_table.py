@@ -572,7 +572,8 @@ class RunTable:
         if workflow_id == ENCRYPTION_MARKER:
             self._is_encrypted = True
         self.sending.pop((workflow_id, ordinal), None)
-        self._gone.setdefault(workflow_id, {}).setdefault(ordinal, run and _remembered_request(run))
+        request = None if run is None else _remembered_request(run)
+        self._gone.setdefault(workflow_id, {}).setdefault(ordinal, request)
         self._gone_ops.append((op, workflow_id, ordinal))
         if is_successor:
             self._superseded.add((workflow_id, ordinal - 1))

@@ -137,7 +137,7 @@ def _uses_value(
         return False
     if len({part, _part_of(function.module, node)} - {""}) > 1:
         return False
-    whole: ast.expr = node
+    whole: ast.Name | ast.Attribute | ast.Subscript = node
     while isinstance(outer := function.parent(whole), ast.Attribute | ast.Subscript):
         if outer.value is not whole:
             break

@@ -106,7 +106,7 @@ class _Drafter:
                 schema = {"type": "null"}
             case UnionPlan():  # Plain JSON cannot name a sentinel.
                 members = [m for m in plan.members if not isinstance(m, SentinelPlan)]
-                members = plan.members if self._is_result or not members else members
+                members = list(plan.members) if self._is_result or not members else members
                 schema = {"anyOf": list(map(self.schema_of, members))}
             case Converter() | SubclassPlan():
                 schema = self.schema_of(plan.children()[0])

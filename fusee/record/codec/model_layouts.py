@@ -180,9 +180,9 @@ def _check(part: Any, listed: _Listed) -> None:
         known = type(part).__members__
         if names and not any(name == part._name_ or known.get(name) is part for name in names):
             raise _moved(f"the numbers of enum {type(part).__qualname__}")
-    elif names := _names(part):
+    elif fields := _names(part):
         stored = [name for number, name in listed if number is None]
-        if names not in stored and any(has_moved(one.split(), names.split()) for one in stored):
+        if fields not in stored and any(has_moved(one.split(), fields.split()) for one in stored):
             raise _moved(f"the order of the fields of {type(part).__qualname__}")
 
 
