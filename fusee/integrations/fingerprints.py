@@ -107,7 +107,7 @@ def warn_unrecorded(source: str, changed: str) -> None:
 
 
 def warn_of_difference(problem: str) -> None:
-    """Report another problem that `strict_context` would make an error."""
+    """Report another way in which a durable agent differs from a plain one."""
     _warn("agent-differs", problem)
 
 
