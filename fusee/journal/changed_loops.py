@@ -33,6 +33,8 @@ _SIZES = re.compile(
     re.IGNORECASE,
 )
 """The words in the name of a number that says how a loop divides its work."""
+_REQUEST_DIGEST = re.compile(rb'"request_sha256":"[0-9a-f]{64}"|^\{"prompt":"[0-9a-f]{32}"\}$')
+"""What an agent's step records in place of a model's request, in Python and in TypeScript."""
 
 Place = tuple[str, object]
 """The line of a call, which may be unknown, and its callers."""
@@ -117,6 +119,8 @@ class _Number(NamedTuple):
 
 def has_other_work(recorded: bytes, passed: bytes, following: bytes) -> bool:
     """Return whether a call of a loop now stands for another part of the work than it did."""
+    if any(map(_REQUEST_DIGEST.search, (recorded, passed, following))):
+        return False  # A digest changes as a whole, also if only the instructions have changed.
     numbers: list[_Number] = []
     try:
         old, now, later = map(msgspec.json.decode, (recorded, passed, following))
@@ -139,7 +143,7 @@ def _may_be_size(name: str) -> bool:
 def _has_other_item(old: Any, now: Any, later: Any, name: str, numbers: list[_Number]) -> bool:
     """Return whether a part that varies from call to call has changed. Collect the numbers."""
     kind = class_of(now)
-    if old == now == later or name.endswith("_sha256"):  # A digest hides which part has changed.
+    if old == now == later:
         return False
     if kind is type(old) is type(later):
         if kind is dict:

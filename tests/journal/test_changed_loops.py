@@ -1,9 +1,9 @@
 """Three inputs tell a loop whose work has changed from one with a changed constant (J-29)."""
 
-import json
-
+import msgspec
 import pytest
 
+from fusee.integrations.long_chats import digest_of
 from fusee.journal.changed_loops import ChangedLoops, has_other_work
 
 HISTORY = [{"role": "system", "text": "Be brief."}, {"role": "user", "text": "Hi"}]
@@ -33,14 +33,16 @@ SAME_WORK = {
     "an equal call": ({"size": 2}, {"size": 4}, {"size": 4}),
     "a new field": ({"page": 0}, {"page": 0, "size": 4}, {"page": 1, "size": 4}),
     "a conversation": (HISTORY, NEW_HISTORY, [*NEW_HISTORY, {"role": "user", "text": "Bye"}]),
-    "a digest": tuple({"request_sha256": digest} for digest in ("a1", "b2", "c3")),
+    "a digest": tuple(map(digest_of, "abc")),
+    "a digest in TypeScript": tuple({"prompt": digit * 32} for digit in "abc"),
+    "a conversation that outgrows a payload": (HISTORY, NEW_HISTORY, digest_of(NEW_HISTORY)),
     "more tools": tuple({"turn": n, "tools": [*t]} for n, t in ((1, "a"), (1, "ab"), (2, "ab"))),
 }
 
 
 @pytest.mark.parametrize("name", OTHER_WORK | SAME_WORK)
 def test_only_a_change_of_the_work_counts(name):
-    inputs = (json.dumps(one).encode() for one in (OTHER_WORK | SAME_WORK)[name])
+    inputs = (msgspec.json.encode(one) for one in (OTHER_WORK | SAME_WORK)[name])
 
     assert has_other_work(*inputs) == (name in OTHER_WORK)
 
