@@ -63,7 +63,6 @@ test("an encrypted agent goes on after a deploy, and a reset repeats only its la
       dir: join(dir, "data"),
       workflows: [agentOf(model, { instructions, cities })],
       settings: { ...encryption, build },
-      strict: true,
     });
   {
     await using engine = await open("first", "Be brief.");
@@ -102,7 +101,6 @@ test("a conversation with approvals passes to a child and to the next run, and r
       await using engine = await Engine.open({
         dir: `${dir}/data`,
         workflows: [agent],
-        strict: true,
       });
       const run = await engine.start(agent, "a", question);
       await approve(run);
@@ -112,7 +110,7 @@ test("a conversation with approvals passes to a child and to the next run, and r
       answers.add(await run.result());
     }
     await execute(FUSEE, ["export", "--dir", `${dir}/data`, `${dir}/runs`]);
-    const report = await replay(`${dir}/runs`, { workflows: [agent], strict: true });
+    const report = await replay(`${dir}/runs`, { workflows: [agent] });
     assert.deepEqual(report, { same: 3, different: {}, withoutCode: [], changedInputs: {} });
   }
   assert.equal(answers.size, 1);
@@ -152,7 +150,6 @@ test("an agent moves from one worker of a server to another", async (t) => {
       dir: `fusee+unix://${dir}/server.sock`,
       workflows: [agentOf(model)],
       settings: { wait: "ready" },
-      strict: true,
     });
   await handOver(await open(), open, model);
   assert.equal(requests.length, 3);
@@ -170,7 +167,6 @@ test("an agent moves from the primary of a group to the next", async (t) => {
         dir: join(dir, me),
         workflows: [agentOf(model)],
         settings: { cluster: { me, replicas, silence_timeout: "20s" } },
-        strict: true,
       }),
     ),
   );

@@ -39,10 +39,10 @@ const resultOf = async (client: Engine | Simulation, code: Code) =>
 
 /** The simulator replays each run, and fails if a call, an input or the result differs. */
 const simulated = (check: (sim: Simulation) => Promise<void>, faults = {}) =>
-  simulate({ workflows: [flow], strict: true, replays: 2, faults }, check);
+  simulate({ workflows: [flow], replays: 2, faults }, check);
 
 async function engineOf(t: TestContext): Promise<Engine> {
-  const engine = await Engine.open({ dir: ":memory:", workflows: [flow], strict: true });
+  const engine = await Engine.open({ dir: ":memory:", workflows: [flow] });
   t.after(() => engine.close());
   return engine;
 }

@@ -33,7 +33,7 @@ test("a step gets a caught error, which is the same on replay", async () => {
   const returning = workflow("returning", async () => new RangeError("no"));
 
   await simulate(
-    { workflows: [post, returning], seeds: 3, faults: { crash: 0.3 }, strict: true },
+    { workflows: [post, returning], seeds: 3, faults: { crash: 0.3 } },
     async (sim) => {
       await sim.serve({ pools: ["far"], steps: [mark] });
       for (const pool of [undefined, "far"]) {
@@ -71,7 +71,7 @@ test("a client starts a workflow by its name, with a signal that a new handler g
     if (waits) await ctx.sleep("0s");
     return isDirty;
   });
-  await using engine = await Engine.open({ dir: ":memory:", workflows: [debounce] });
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [debounce], strict: false });
   const { mock } = t.mock.method(console, "warn", () => {});
 
   assert.equal(await engine.run("debounce", "plain", true), false);

@@ -72,7 +72,7 @@ const flow = workflow("flow", async (ctx) => {
   ctx.onQuery("seen", () => error instanceof Declined);
   await ctx.waitFor(signal("go"));
 });
-const engine = await Engine.open({ dir, workflows: [flow], strict: true, settings: { build } });
+const engine = await Engine.open({ dir, workflows: [flow], settings: { build } });
 const run = await engine.start(flow, "a", undefined, { onConflict: "use_existing" });
 let seen;
 while (seen === undefined) {
@@ -213,7 +213,7 @@ test("a patch is split only if two places get different answers", async (t) => {
     while (!ctx.patched("later")) await ctx.step(charge).then(() => ctx.waitFor(go));
     return "done";
   });
-  engine = await deploy("b", [split, loop], { strict: true });
+  engine = await deploy("b", [split, loop]);
   for (const id of ["split", "loop"]) await engine.get(id).signal(go);
   assert.match(await heldText(engine.get("split")), /deploys\.test\.js:\d+.*split-patch/s);
   assert.deepEqual([await engine.get("loop").result(), charges], ["done", 2]);

@@ -31,7 +31,11 @@ const timed = workflow("timed", async (ctx) => {
 });
 
 test("early turns", async (t) => {
-  const engine = await Engine.open({ dir: ":memory:", workflows: [endless, large, timed] });
+  const engine = await Engine.open({
+    dir: ":memory:",
+    workflows: [endless, large, timed],
+    diagnostics: { "unstorable-result": "warn" },
+  });
   t.after(() => engine.close());
 
   await t.test("a cancellation in a fast chain neither loses nor repeats a step", async () => {

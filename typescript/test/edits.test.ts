@@ -83,7 +83,7 @@ const define = (isNew: boolean) =>
   );
 
 const open = (dir: string, build: string, workflows: AnyWorkflow[], deployCheck = false) =>
-  Engine.open({ dir, workflows, deployCheck, strict: true, settings: { build } });
+  Engine.open({ dir, workflows, deployCheck, settings: { build } });
 
 test("each edit has the effect that the table states", async (t) => {
   const dir = temporaryDirectory(t);

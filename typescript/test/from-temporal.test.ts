@@ -1,4 +1,4 @@
-/** The recipes of the page on Temporal work under `strict`, and across a crash. */
+/** The recipes of the page on Temporal work with default settings, and across a crash. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -22,9 +22,7 @@ function simulated(
   name: string,
   check: (sim: Simulation, printed: () => string[]) => Promise<void>,
 ) {
-  test(name, (t) =>
-    simulate({ workflows, strict: true, replays: 1 }, (sim) => check(sim, output(t))),
-  );
+  test(name, (t) => simulate({ workflows, replays: 1 }, (sim) => check(sim, output(t))));
 }
 
 simulated("each failed attempt is reported once", async (sim, printed) => {
@@ -95,7 +93,7 @@ function failingAfter(wait: (s: StepContext) => Promise<unknown>) {
   return { calls, waiting: workflow("waiting", (ctx) => ctx.step(counted, undefined)) };
 }
 
-const IN_MEMORY = { dir: ":memory:", strict: true };
+const IN_MEMORY = { dir: ":memory:" };
 
 test("a stopped step is reported unless its process closes", async (t) => {
   const printed = output(t);

@@ -53,9 +53,7 @@ function simulated(
   check: (sim: Simulation, printed: () => string[], t: TestContext) => Promise<void>,
 ) {
   test(name, (t) =>
-    simulate({ workflows: registered, strict: true, replays: 1 }, (sim) =>
-      check(sim, output(t), t),
-    ),
+    simulate({ workflows: registered, replays: 1 }, (sim) => check(sim, output(t), t)),
   );
 }
 

@@ -9,12 +9,17 @@ import { z } from "zod";
 import { causeOf, until } from "./support.js";
 import { logged, workbench } from "./workbench.js";
 
-const { start, engine } = workbench({
-  any: {},
-  cents: { schema: z.number().transform((euros) => euros * 100) },
-  unlimited: { schema: z.object({ limit: z.number().or(z.literal(Infinity)).default(Infinity) }) },
-  circular: { holdOn: [undefined as never] },
-});
+const { start, engine, lenient } = workbench(
+  {
+    any: {},
+    cents: { schema: z.number().transform((euros) => euros * 100) },
+    unlimited: {
+      schema: z.object({ limit: z.number().or(z.literal(Infinity)).default(Infinity) }),
+    },
+    circular: { holdOn: [undefined as never] },
+  },
+  { options: { diagnostics: { "invalid-hold-on": "warn" } } },
+);
 const go = signal("go");
 
 class Refused extends Error {}
@@ -79,7 +84,7 @@ test("a schema may have a result that cannot be stored", async () => {
 });
 
 test("the log warns of a transform that each run of a chain repeats", async () => {
-  const run = await start(
+  const run = await lenient.start(
     "cents",
     async (ctx, fee) => ctx.ordinal > 1 || ctx.continueAsNew(fee),
     1,
@@ -99,10 +104,10 @@ test("a library may take many ticks between two operations", async () => {
 
 test("the log warns of a run that nothing can wake, and of a sleep that nothing awaits", async () => {
   await logged(
-    await start("any", () => new Promise(() => {})),
+    await lenient.start("any", () => new Promise(() => {})),
     /ctx has not returned.*\[stuck-run\]/,
   );
-  const run = await start("any", async (ctx) => void ctx.sleep("1d"));
+  const run = await lenient.start("any", async (ctx) => void ctx.sleep("1d"));
   await logged(run, /ends while a sleep or a waitFor is pending/);
 });
 

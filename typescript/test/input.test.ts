@@ -61,7 +61,8 @@ test("a schema applies once to each input, whoever sends it", async (t) => {
   await until(async () => (await old.journal()).length >= 4);
   await before.close();
 
-  const open = () => Engine.open({ dir, workflows: [checked.till, numbered, sender] });
+  const diagnostics = { "unreadable-signal": "warn", "signal-id-reused": "warn" } as const;
+  const open = () => Engine.open({ dir, diagnostics, workflows: [checked.till, numbered, sender] });
   let engine = await open();
   t.after(() => engine.close());
 

@@ -14,7 +14,7 @@ import { causeOf, pending, temporaryDirectory } from "./support.js";
 import { logged, logOf, workbench } from "./workbench.js";
 
 const [tenant, request] = [new AsyncLocalStorage<string>(), new AsyncLocalStorage<string>()];
-const { start } = workbench({ any: {} }, { open: (call) => request.run("opener", call) });
+const { start, lenient } = workbench({ any: {} }, { open: (call) => request.run("opener", call) });
 const [go, state] = [signal("go"), query<void, unknown>("state")];
 const throwLater = async (message: string, first?: Promise<unknown>) => {
   await first;
@@ -23,7 +23,7 @@ const throwLater = async (message: string, first?: Promise<unknown>) => {
 
 // The test runner listens for these events, and would fail a test for each.
 test("a rejection of workflow code is logged, and reaches no listener", async () => {
-  const run = await start("any", async (ctx) => {
+  const run = await lenient.start("any", async (ctx) => {
     ctx.onQuery(state, () => void throwLater("in a query"));
     void throwLater("in a turn");
     void throwLater("between turns", nextTurn());
@@ -80,7 +80,7 @@ test("two copies, loaded in a request, leave the application its own rejections"
         Promise.reject(new Error("of the workflow"));
         return ctx.step("read", () => request.getStore() ?? "nobody");
       });
-      const engine = await Engine.open({ dir: ":memory:", workflows: [order] });
+      const engine = await Engine.open({ dir: ":memory:", workflows: [order], strict: false });
       console.log(await engine.run(order, "a"));
       await engine.close();
     }));

@@ -166,7 +166,7 @@ test("ctx.outcome waits until a cancelled step has stopped", async (t) => {
     },
     { stopOnCancel: true },
   );
-  await using engine = await Engine.open({ dir: ":memory:", workflows: [mirror], strict: true });
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [mirror] });
   const resultOf = async (ending: string, isCancelled = false) => {
     begun = 0;
     const run = await engine.start(mirror, `${ending} ${isCancelled}`.replace(" ", "-"), ending);
@@ -204,7 +204,7 @@ test("ctx.outcome gives the same on each replay, also across crashes and in batc
   });
   const seen = new Set<unknown>();
   const faults = { crash: 0.05, evict: 0.3 };
-  await simulate({ workflows: [mirror], seeds: 8, faults, strict: true }, async (sim) => {
+  await simulate({ workflows: [mirror], seeds: 8, faults }, async (sim) => {
     sim.stub(work, async (index) => {
       await sim.skip(`${index}h`).catch((error) => {
         if (index === 4) throw error;

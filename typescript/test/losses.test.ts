@@ -91,7 +91,7 @@ async function heldText(run: Run): Promise<string> {
   return until(async () => (await run.describe()).heldText);
 }
 
-test("each kind of loss warns once, also under strict, and shows no data", async (t) => {
+test("each kind of loss warns once without strict, and shows no data", async (t) => {
   const lines = watchConsole(t);
   const values = [
     { classified: [basket, basket] },
@@ -103,7 +103,7 @@ test("each kind of loss warns once, also under strict, and shows no data", async
   const flow = workflow("flow", async (ctx) => {
     for (const value of [...values, ...values]) await ctx.step("load", () => value);
   });
-  const engine = await open(t, { workflows: [flow], strict: true });
+  const engine = await open(t, { workflows: [flow], strict: false });
 
   await engine.run(flow, "run");
 
@@ -182,7 +182,7 @@ test("a loss holds its run again after a retry and a restart, until the setting 
   for (const id of ids) assert.match(await heldText(second.get(id)), LOST);
   await second.close();
 
-  const relaxed = await open(t, { dir });
+  const relaxed = await open(t, { dir, diagnostics: { "lossy-value": "warn" } });
 
   for (const id of ids) assert.deepEqual(await relaxed.get(id).result(), [990]);
 });
@@ -195,7 +195,7 @@ test("a recorded loss replays under the error", async (t) => {
     return seen;
   });
   const options = { dir: temporaryDirectory(t), workflows: [flow] };
-  const first = await open(t, options);
+  const first = await open(t, { ...options, strict: false });
   await pending(await first.start(flow, "run"), "go");
   await first.close();
 
@@ -239,7 +239,7 @@ test("a simulation reports a loss, and fails if that is an error", async (t) => 
   const lines = watchConsole(t);
   const options = { workflows: [shop], seeds: 1 };
 
-  await simulate(options, async (sim) => {
+  await simulate({ ...options, strict: false }, async (sim) => {
     await sim.run(shop, "step", "step's result");
     await sim.run(shop, "turn", "step's input");
     await sim.run(shop, "call", basket as never);
@@ -252,17 +252,18 @@ test("a simulation reports a loss, and fails if that is an error", async (t) => 
   );
 });
 
-test("a step worker warns, and refuses the value if its variable says so", async (t) => {
+test("a step worker refuses the value, unless its variable says otherwise", async (t) => {
   const lines = watchConsole(t);
   const api = `127.0.0.1:${await freePort()}`;
   const flow = workflow("flow", (ctx) => ctx.step(load, undefined, { pool: "node" }));
-  const engine = await open(t, { workflows: [flow], strict: true, settings: { api } });
+  const engine = await open(t, { workflows: [flow], settings: { api } });
   const worker = StepWorker.start({ url: `http://${api}`, pool: "node", steps: [load] });
   try {
+    process.env.FUSEE_DIAGNOSTICS = "large-payload=ignore, lossy-value = Warn";
     assert.deepEqual(await engine.run(flow, "warned"), [990]);
     assert.match(lines().join(), /^fusee: in step load, .*Basket/);
 
-    process.env.FUSEE_DIAGNOSTICS = "large-payload=ignore, lossy-value = Error";
+    delete process.env.FUSEE_DIAGNOSTICS;
     assert.match(await heldText(await engine.start(flow, "refused")), /has run.*Basket/s);
   } finally {
     delete process.env.FUSEE_DIAGNOSTICS;

@@ -10,7 +10,7 @@ import { logged, logOf, workbench } from "./workbench.js";
 
 const [go, state] = [signal<string>("go"), query<void, unknown>("state")];
 const waiter = workflow("waiter", (ctx) => ctx.waitFor(go));
-const { start, engine } = workbench(
+const { start, engine, lenient } = workbench(
   { stops: { stopOnCancel: true }, plain: {} },
   { others: [waiter] },
 );
@@ -87,7 +87,7 @@ test("a child whose start wins a race goes on, or else the log warns", async () 
 
 test("the log warns of a failed step only if the code never awaits it", async () => {
   for (const when of ["before", "after", "never"]) {
-    const run = await start("plain", async (ctx) => {
+    const run = await lenient.start("plain", async (ctx) => {
       const failing = ctx.step("mail", () => Promise.reject(new Error(`awaited ${when}`)));
       if (when === "before") failing.catch(() => {});
       await ctx.sleep("1h");
@@ -162,7 +162,7 @@ test("the log warns of a job that a returned shield keeps from a cancellation", 
 test("the log warns of a signal that continueAsNew loses in a wait that nothing awaits", async () => {
   const end = signal("end");
   for (const awaits of ["early", "late", "never"]) {
-    const run = await start("plain", async (ctx, input) => {
+    const run = await lenient.start("plain", async (ctx, input) => {
       if (input) return ctx.log.info("continued");
       const wait = ctx.waitFor(go);
       void ctx.waitFor(signal("unsent"));

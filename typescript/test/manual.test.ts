@@ -85,7 +85,7 @@ test("the agents of the AI SDK's page answer, and refund once after an approval"
 
   const { supportWith, asked, decided } = await import(compiled("support").href);
   const support = supportWith(model);
-  await using engine = await Engine.open({ dir: ":memory:", workflows: [support], strict: true });
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [support] });
   const run = await engine.start(support, "a", plan([["refund", { order: 7 }]]));
   for await (const event of run.read<{ toolCallId: string }>(asked)) {
     if (event.type !== "item") continue;

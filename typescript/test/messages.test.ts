@@ -29,7 +29,7 @@ const priced = workflow(
   },
   { schema },
 );
-const { start, engine } = workbench({ any: {} }, { others: [priced] });
+const { start, engine, lenient } = workbench({ any: {} }, { others: [priced] });
 
 /** A run that has ended is replayed for each query. */
 async function assertReplays(run: Run): Promise<void> {
@@ -63,7 +63,7 @@ test("a default is drawn once, also beside a transform and for a child", async (
 });
 
 test("the log warns at once of a schema that a replay would not repeat", async () => {
-  const run = await start("any", (ctx) => ctx.waitFor(signal("order", { schema })));
+  const run = await lenient.start("any", (ctx) => ctx.waitFor(signal("order", { schema })));
   await run.signal(signal<unknown>("order"), order);
   await logged(
     run,
@@ -78,14 +78,16 @@ test("an option that is undefined leaves the step's own in force", async () => {
   assert.equal(await run.result(), true);
 });
 
-test("updates and queries take a plain name, and then a validator may return its reason", async () => {
+test("updates and queries take a plain name, and a validator may return its reason or false", async () => {
   const validate = (count: number) => (count > 0 ? undefined : "must be positive");
   const [named, defined] = [update<number, number>("named"), update<number, number>("defined")];
+  const even = update<number, number>("even");
   const run = await start("any", (ctx) => {
     const cart: number[] = [];
     const handle = (count: number) => cart.push(count);
     ctx.onUpdate("named", { validate, handle });
     ctx.onUpdate(defined, { validate, handle });
+    ctx.onUpdate(even, { validate: (count) => count % 2 === 0, handle });
     ctx.onQuery("state", () => {
       ctx.log.info("asked");
       return cart;
@@ -94,12 +96,11 @@ test("updates and queries take a plain name, and then a validator may return its
   });
   await assert.rejects(run.update(named, -1), { name: "UpdateRejected", message: /be positive/ });
   await run.update(named, 1);
-  await run.update(defined, -2);
-  assert.deepEqual(await run.query(state), [1, -2]);
-  await logged(
-    run,
-    /accepts the update defined, although its validator has returned a string.*\[ignored-validator-result\]/,
-  );
+  await assert.rejects(run.update(defined, -2), { name: "UpdateRejected", message: /be positive/ });
+  await run.update(defined, 2);
+  await assert.rejects(run.update(even, 3), { name: "UpdateRejected", message: /returned false/ });
+  await run.update(even, 4);
+  assert.deepEqual(await run.query(state), [1, 2, 4]);
   await logged(run, /asked/);
 });
 
@@ -146,7 +147,7 @@ test("a workflow can wait for its handlers before it continues as new", async ()
 });
 
 test("the log warns of a handler that outlasts continueAsNew", async () => {
-  const run = await start("any", async (ctx) => {
+  const run = await lenient.start("any", async (ctx) => {
     if (ctx.ordinal > 1) return;
     ctx.onSignal(add, () => ctx.sleep("1h"));
     await ctx.waitFor(go);
@@ -216,7 +217,7 @@ test("buffered signals behind the one that ends a run go to the next, in their o
 
 test("a continueAsNew that is not returned is logged, and its run still gets signals", async () => {
   let release: ((value: unknown) => void) | undefined;
-  const run = await start("any", async (ctx) => {
+  const run = await lenient.start("any", async (ctx) => {
     const items: number[] = [];
     ctx.onQuery(state, () => items);
     ctx.onSignal(add, (item) => items.push(item));
@@ -232,18 +233,18 @@ test("a continueAsNew that is not returned is logged, and its run still gets sig
   assert.deepEqual(await run.query(state), [1, 2]);
   await logged(run, /after ctx\.continueAsNew\(\.\.\.\) at .*messages\.test\.js:\d+/);
 
-  const loop = await start("any", async (ctx) => {
+  const loop = await lenient.start("any", async (ctx) => {
     for (const time of ["1m", "1m", "1000d"]) {
       await ctx.sleep(time);
       await ctx.continueAsNew(1);
     }
   });
-  const inHandler = await start("any", async (ctx) => {
+  const inHandler = await lenient.start("any", async (ctx) => {
     ctx.onSignal(go, () => ctx.continueAsNew(1));
     await ctx.sleep("1000d");
   });
   await inHandler.signal(go);
-  await engine().skip("3m");
+  await (await lenient.engine()).skip("3m");
   for (const one of [loop, inHandler])
     await logged(one, /write `return ctx\.continueAsNew.*\[work-after-continue\]/);
 });

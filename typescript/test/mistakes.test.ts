@@ -55,13 +55,15 @@ test("calls refuse such arguments too, except where a run has already passed the
       await ctx.waitFor(go, options);
       return "done";
     });
-  const first = await Engine.open({ dir, workflows: [waiting()] });
+  // The test above has left its unknown options in this process.
+  const diagnostics = { "unknown-option": "warn" } as const;
+  const first = await Engine.open({ dir, diagnostics, workflows: [waiting()] });
   t.after(() => first.close());
   await pending(await first.start(waiting(), "old"), "go");
   await first.close();
 
   const workflows = [mistaken, searched, waiting(wrong("1h"))];
-  const engine = await Engine.open({ dir, workflows });
+  const engine = await Engine.open({ dir, diagnostics, workflows });
   t.after(() => engine.close());
   for (const [index, [, message]] of mistakes.entries()) {
     assert.match((await causeOf(engine.run(mistaken, `run-${index}`, index))).message, message);

@@ -1,4 +1,4 @@
-/** The ordinary programs in programs/ run under `strict`, through crashes, without a hold or a warning. */
+/** The ordinary programs in programs/ run with default settings, through crashes, without a hold or a warning. */
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
@@ -32,7 +32,6 @@ async function runAll(t: TestContext, programs: Program[]): Promise<void> {
   process.on("warning", note);
   const options = {
     workflows: programs.flatMap((program) => program.workflows),
-    strict: true,
     seeds: ROUNDS * programs.length,
     faults: { crash: 0.3, evict: 0.2 },
   };

@@ -67,7 +67,8 @@ async def measure(ctx: fusee.Context, ratio: float) -> str:
 
 async def main() -> None:
     address = f"127.0.0.1:{sys.argv[1]}"
-    async with fusee.Engine.open(":memory:", workflows=[bill, same, inbox, measure], api=address):
+    workflows, actions = [bill, same, inbox, measure], {"unstorable-result": "warn"}
+    async with fusee.Engine.open(":memory:", workflows=workflows, api=address, diagnostics=actions):
         await asyncio.Event().wait()
 
 

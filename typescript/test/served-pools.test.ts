@@ -64,6 +64,7 @@ test("an engine that serves", async (t) => {
       dir: ":memory:",
       workflows: [convert, calling, near, closure],
       inheritAsyncContext: false,
+      diagnostics: { "ignored-option": "warn" },
       contextPropagator: {
         inject: () => ({ tenant: tenant.getStore() }),
         extract: (headers, attempt) => tenant.run(headers.tenant, attempt),

@@ -51,7 +51,8 @@ const order = workflow("order", async (ctx) => {
   await Promise.all([ctx.step(watch), ctx.step(charge)]);
 });
 
-const engine = await Engine.open({ dir, workflows: [order] });
+const diagnostics = { "unawaited-failure": "warn" } as const;
+const engine = await Engine.open({ dir, workflows: [order], diagnostics });
 console.log(`host ${engine.hostPid}`);
 await engine.run(order, "order-1", undefined, { requestId: "once" });
 await engine.close();

@@ -37,7 +37,13 @@ function reports(t: TestContext): string[] {
 
 test("steps in threads", async (t) => {
   const api = `127.0.0.1:${await freePort()}`;
-  const engine = await Engine.open({ dir: ":memory:", workflows, threads: 1, settings: { api } });
+  const engine = await Engine.open({
+    dir: ":memory:",
+    workflows,
+    threads: 1,
+    settings: { api },
+    diagnostics: { "unstorable-result": "warn" },
+  });
   const worker = StepWorker.start({ url: `http://${api}`, pool: "cpu", steps: [act], threads: 1 });
   t.after(() => worker.close().then(() => engine.close()));
   await engine.serve({ pools: ["served"], steps: [act], slots: 10 });

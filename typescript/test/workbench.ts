@@ -45,20 +45,27 @@ export function workbench<Kind extends string>(
   const workflows = Object.entries<WorkflowOptions<unknown>>(kinds).map(([name, options]) =>
     workflow(name, dispatch, options),
   );
-  let engine: TestEngine;
-  before(async () => {
-    engine = await open(() =>
-      TestEngine.open({ ...options, workflows: [...workflows, ...others] }),
-    );
-  });
-  after(() => engine.close());
-  return {
-    engine: () => engine,
-    async start<Output>(kind: Kind, code: Code<Output>, input?: unknown): Promise<Run<Output>> {
+  const openWith = (more: EngineOptions) =>
+    open(() => TestEngine.open({ ...options, ...more, workflows: [...workflows, ...others] }));
+  const startOn =
+    (engineOf: () => TestEngine | Promise<TestEngine>) =>
+    async <Output>(kind: Kind, code: Code<Output>, input?: unknown): Promise<Run<Output>> => {
       const id = `run-${codes.size}`;
       codes.set(id, code);
       const chosen = workflows.find(({ name }) => name === kind) as AnyWorkflow;
-      return (await engine.start(chosen, id, input)) as Run<Output>;
-    },
+      return (await (await engineOf()).start(chosen, id, input)) as Run<Output>;
+    };
+  let engine: TestEngine;
+  let opening: Promise<TestEngine> | undefined;
+  const lenientEngine = () => (opening ??= openWith({ strict: false }));
+  before(async () => {
+    engine = await openWith({});
+  });
+  after(() => Promise.all([engine.close(), opening?.then((lenient) => lenient.close())]));
+  return {
+    engine: () => engine,
+    start: startOn(() => engine),
+    /** A second engine without `strict`, for what a warning lets a run do. It opens at its first use. */
+    lenient: { engine: lenientEngine, start: startOn(lenientEngine) },
   };
 }

@@ -31,6 +31,8 @@ before(async () => {
   engine = await TestEngine.open({
     workflows: [any, ...builds],
     queues: [{ name: "single", concurrency: 1 }],
+    // Some tests check the error or the hold that follows these warnings.
+    diagnostics: { "unstorable-result": "warn", "stuck-run": "warn" },
   });
 });
 after(() => engine.close());
@@ -534,7 +536,7 @@ test("the restarts of a reset name the void items of steps and of workflow code"
   assert.deepEqual(kept, ["a", "old", "b", "new", "c", "new"]);
 });
 
-test("a reader of all restarts gets one for a stream that only workflow code writes", async () => {
+test("a reader gets a restart for a stream that only workflow code writes", async () => {
   const run = await start(async (ctx) => {
     ctx.write(tokens, "a");
     await ctx.step("silent", () => 1);
@@ -544,7 +546,7 @@ test("a reader of all restarts gets one for a stream that only workflow code wri
   const types = async (restarts: true | "all") =>
     (await all(run.read(tokens, { restarts }))).map((event) => event.type);
   assert.deepEqual(await types("all"), ["item", "restart", "item"]);
-  assert.deepEqual(await types(true), ["item", "item"]);
+  assert.deepEqual(await types(true), ["item", "restart", "item"]);
 });
 
 test("runs are found by their search attributes, and describe themselves", async () => {

@@ -32,6 +32,6 @@ const flow = workflow(
   { stopOnCancel: true },
 );
 
-await using engine = await Engine.open({ dir: `${dir}/data`, workflows: [flow], strict: true });
+await using engine = await Engine.open({ dir: `${dir}/data`, workflows: [flow] });
 const run = await engine.start(flow, "a", "", { requestId: "once" });
 console.log(JSON.stringify([await run.result(), await textOf(run)]));
