@@ -31,7 +31,7 @@ CODE = {}
 @pytest.fixture(scope="module")
 def host():
     program = Program([flow], dir=":memory:", skip_time=True, queues=QUEUES)
-    assert program.first == {"type": "opened"}
+    assert program.first["type"] == "opened"
     yield program
     assert program.close() == 0
 

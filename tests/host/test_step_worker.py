@@ -68,7 +68,7 @@ def fields_of(engine, pool, steps, **options):
 def worker(engine):
     steps = [echo, declines, resumes, unreadable, stops]
     opened = Program(None, **fields_of(engine, "shared", steps, slots=2))
-    assert opened.first == {"type": "opened"}
+    assert opened.first == {"type": "opened", "actions": {"lossy-value": "error"}}
     yield opened
     assert opened.close() == 0
 
