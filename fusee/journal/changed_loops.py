@@ -162,6 +162,8 @@ def _has_other_item(old: Any, now: Any, later: Any, name: str, numbers: list[_Nu
 def _has_other_items(old: list[Any], now: list[Any], later: list[Any], numbers: Any) -> bool:
     if len(later) > len(now) and later[: len(now)] == now:
         return False  # It is a history that grows, as that of a conversation.
+    if old != now and sorted(map(repr, old)) == sorted(map(repr, now)):
+        return False  # It has the same items in another order, as a list that was made from a set.
     if len(old) != len(now):
         return now != later
     return any(_has_other_item(*items, "", numbers) for items in zip(old, now, later, strict=False))

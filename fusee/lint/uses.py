@@ -13,14 +13,21 @@ if TYPE_CHECKING:
 
 _LOG_METHODS = frozenset({"debug", "info", "warning", "error", "exception", "critical", "log"})
 _LOGGER = re.compile(r"(.*_)?(log|logger|logging|getlogger)", re.IGNORECASE)
+_MEASURES = re.compile(r"observe|record(_.*)?|timing|histogram|distribution|gauge")
+_METER = re.compile(
+    r"(.*_)?(metrics?|statsd?|meter|histogram|labels|seconds|duration|latency)", re.IGNORECASE
+)
 _VARIABLES_MAX = 4
 """Through how many variables a value is followed."""
 
 
 def is_log_call(function: WorkflowFunction, node: ast.AST) -> bool:
-    """Return whether a node calls `print`, or a method of a logger such as `ctx.log`."""
+    """Return whether a node calls `print`, or a method of a logger or of a metric."""
     match node:
         case ast.Call(func=ast.Attribute(value=ast.Call(func=owner) | owner, attr=method)):
+            if _MEASURES.fullmatch(method):
+                is_dropped = isinstance(function.parent(node), ast.Expr)
+                return is_dropped and bool(_METER.fullmatch(last_name(owner)))
             return method in _LOG_METHODS and bool(_LOGGER.fullmatch(last_name(owner)))
         case ast.Call(func=callee):
             return function.dotted_name(callee) == "builtins.print"

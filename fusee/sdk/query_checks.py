@@ -12,6 +12,8 @@ from functools import partial
 from types import CodeType, MethodType
 from typing import Any
 
+from fusee.record.codec.plan import class_of
+
 FIRST_CALLS = 32
 CALLS_PER_CHECK = 100
 CALLS_PER_OBJECT = 2
@@ -77,7 +79,7 @@ def _writes(handler: Any) -> bool:
             return True  # as in `self.count += 1`
         if one.opname == "LOAD_ATTR" and is_outer and one.argval in _CHANGING:
             return True
-        names: tuple[object, ...] = one.argval if type(one.argval) is tuple else (one.argval,)
+        names: Any = one.argval if class_of(one.argval) is tuple else (one.argval,)
         is_load = one.opname.startswith(("LOAD_DEREF", "LOAD_FAST")) and names[-1] in outer
         was_outer, is_outer = is_outer, is_load or (is_outer and one.opname == "LOAD_ATTR")
     return False

@@ -91,12 +91,15 @@ def test_check_compares_the_name_in_the_certificate(
 
 
 @pytest.mark.real
-def test_a_replica_warns_of_a_certificate_for_another_name(fusee, tmp_path, caplog):
+def test_a_replica_refuses_a_certificate_for_another_name(fusee, tmp_path):
     fusee("cluster", "certs", tmp_path, "a", "--cluster", "bikes")
     cluster = Cluster("a", {"a": f"127.0.0.1:{free_ports(1)[0]}"}, certificates=tmp_path)
 
-    with Engine.open(tmp_path / "data", workflows=[], cluster=cluster):
-        assert "needs one for a.fusee.fusee.internal" in caplog.text
+    with (
+        pytest.raises(ValueError, match=r"needs one for a\.fusee\.fusee\.internal"),
+        Engine.open(tmp_path / "data", workflows=[], cluster=cluster),
+    ):
+        pass
 
 
 def test_show_says_where_each_value_comes_from(fusee, file):

@@ -83,7 +83,7 @@ def test_a_changed_input_is_a_warning_and_a_moved_one_a_difference(start_fusee, 
     assert "recorded an input of step 'charge'" in result["different"]["order-1/1"]
 
 
-def test_a_renamed_field_is_a_warning(start_fusee, tmp_path):
+def test_a_renamed_field_is_a_difference(start_fusee, tmp_path):
     for module, field in {"app": "cents", "changed": "amount"}.items():
         step = (
             f"import msgspec\nclass Quote(msgspec.Struct):\n    {field}: int = 0\n"
@@ -94,8 +94,8 @@ def test_a_renamed_field_is_a_warning(start_fusee, tmp_path):
 
     process = start_fusee("replay", "data", "changed:everything", cwd=tmp_path)
 
-    assert process.communicate()[1].count("Quote.amount gets its default") == 1
-    assert process.returncode == 0
+    assert process.communicate()[0].count("Quote.amount gets its default") == 1
+    assert process.returncode == 1
 
 
 def test_bad_arguments_are_refused(fusee, tmp_path):

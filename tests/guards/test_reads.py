@@ -13,6 +13,7 @@ import secrets
 import signal
 import sys
 import time
+import types
 import uuid
 from functools import partial
 from time import time as wall
@@ -219,6 +220,12 @@ async def retries_with_jitter(_):
             assert attempt.retry_state.attempt_number > 1
 
 
+def measures_a_duration(ctx):
+    metrics = types.SimpleNamespace(record_metric=lambda *_: None)
+    began = wall()
+    metrics.record_metric("seconds", wall() - began)
+
+
 CORRECT = {
     "ctx": lambda ctx: (now_or(ctx.now()), ctx.uuid4(), ctx.random(), ctx.rng.choice("ab")),
     "a seed": lambda _: (random.Random(1).randint(1, 9), np.random.default_rng(1).random()),
@@ -232,6 +239,7 @@ CORRECT = {
     "a given field of a model": lambda _: (Event(at=EPOCH), Event.model_validate({"at": EPOCH})),
     "a model from a step": wraps_a_result,
     "a logged duration": logs_a_duration,
+    "a measured duration": measures_a_duration,
     "logged helpers": logs_through_helpers,
     "a report that a replay skips": reports_when_live,
     "a log filter": logs_with_a_filter,

@@ -36,6 +36,7 @@ SAME_WORK = {
     "a digest": tuple(map(digest_of, "abc")),
     "a digest in TypeScript": tuple({"prompt": digit * 32} for digit in "abc"),
     "a conversation that outgrows a payload": (HISTORY, NEW_HISTORY, digest_of(NEW_HISTORY)),
+    "the order of a set": ({"tools": [*"abc"]}, {"tools": [*"cab"]}, {"tools": [*"cb"]}),
     "more tools": tuple({"turn": n, "tools": [*t]} for n, t in ((1, "a"), (1, "ab"), (2, "ab"))),
 }
 

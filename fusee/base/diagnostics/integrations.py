@@ -103,7 +103,7 @@ ENTRIES = (
         "agent-change-lost",
         "A tool has changed an object that the journal does not record, so the change is lost"
         " after a restart.",
-        "Return the state from the tool. If the object is a cache, give this code the action `warn`.",
+        "Return the state from the tool. For a cache, give this code the action `warn`.",
         stops="run",
         is_strict=True,
         per="change",

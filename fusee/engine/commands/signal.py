@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.engine.commands.repeats import difference_in
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import check_readable, next_signal, offer, signals_of
@@ -17,7 +18,7 @@ from fusee.engine.runs.lookup import CommandRefusal, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.engine.turns.finishing import check_call
-from fusee.record.codec.difference import Difference, difference_of
+from fusee.record.codec.difference import Difference
 from fusee.record.encryption.turns import Unreadable
 
 if TYPE_CHECKING:
@@ -131,7 +132,7 @@ def compare_with_received(
         return Difference.NONE if is_same else Difference.OTHER
     if first.name != name:
         return Difference.OTHER
-    return difference_of(first.payload, payload, run.facts().format_level)
+    return difference_in(core, run, first.payload, payload)
 
 
 def runs_open_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:

@@ -24,13 +24,14 @@ from fusee.base.errors import AlreadyFinished, AlreadyRunning, NotPrimary, Stora
 from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
+from fusee.engine.commands.repeats import difference_in
 from fusee.engine.commands.reuse import check_not_repeated, check_reuse, check_reuse_of_deleted
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.reserved_ids import check_start
 from fusee.engine.runs.run_state import FinishedRun
-from fusee.record.codec.difference import Difference, difference_of
+from fusee.record.codec.difference import Difference
 from fusee.record.group import STARTS
 from fusee.record.kinds import Configured, Queued, Started
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
@@ -93,7 +94,7 @@ def start(
             # That run and its input were deleted, so return the newest run that continues it.
             return StartAdmission(known, ticket_of(core, known), True)
         return StartAdmission(
-            first, ticket_of(core, first), True, _difference(first.facts(), started)
+            first, ticket_of(core, first), True, _difference(core, first, first.facts(), started)
         )
     check_not_repeated(core, workflow_id, started.request_id)
     before = core.table.latest(workflow_id)
@@ -122,10 +123,12 @@ def _check_fleet(core: Core, fleets: FleetView, workflow_id: str, started: Start
     raise CommandRefusal(kind(text, run), ticket_of(core, run))
 
 
-def _difference(recorded: Started, repeated: Started) -> Difference:
+def _difference(
+    core: Core, run: RunState | FinishedRun, recorded: Started, repeated: Started
+) -> Difference:
     if recorded.workflow != repeated.workflow:
         return Difference.OTHER
-    return difference_of(recorded.input, repeated.input, recorded.format_level, has_arguments=True)
+    return difference_in(core, run, recorded.input, repeated.input, has_arguments=True)
 
 
 def _with_last_input(run: RunState) -> Started:
@@ -156,7 +159,7 @@ def _conflict(
             admitted = StartAdmission(run, run.last_ticket, False)
             # The input of a run that continues another is its own state, which no caller knows.
             if run.continues is None:
-                admitted.difference = _difference(_with_last_input(run), started)
+                admitted.difference = _difference(core, run, _with_last_input(run), started)
             return admitted
         case "terminate_existing":
             if core.storage_full and started.parent is None:

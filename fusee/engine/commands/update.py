@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import Backlogged, RunHeld, RunNotFound, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, UPDATES_IN_FLIGHT_MAX
+from fusee.engine.commands.repeats import difference_in
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.runs.lifecycle import refuses_held_updates
@@ -29,7 +30,7 @@ from fusee.engine.runs.update_index import (
     known_in_journal,
     ordinal_in,
 )
-from fusee.record.codec.difference import Difference, difference_of
+from fusee.record.codec.difference import Difference
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.kinds import UpdateRequested, UpdatesKnown
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
@@ -60,7 +61,7 @@ def update(
     if found is not None:
         owner, entry = found
         caller.difference = (
-            difference_of(entry.input, asked.input, owner.facts().format_level)
+            difference_in(core, owner, entry.input, asked.input)
             if entry.name == asked.name
             else Difference.OTHER
         )

@@ -22,16 +22,24 @@ class Difference(IntEnum):
     """How the inputs of two calls with the same ID differ. Only `NONE` is false."""
 
     NONE = 0
-    EMPTY_FIELDS = 1
-    """One has further fields, which are empty. JSON does not tell a field from the key of a map,
-    so the engine reports this difference. It proves no mistake, so the engine refuses nothing."""
+    FURTHER_FIELDS = 1
+    """One has further fields, which may be new defaults. JSON does not tell a field from the key of
+    a map, so the engine reports this. It proves no mistake, so the engine refuses nothing."""
     OTHER = 2
 
 
 def difference_of(
-    recorded: bytes, given: bytes, run_level: int, *, has_arguments: bool = False
+    recorded: bytes,
+    given: bytes,
+    run_level: int,
+    *,
+    has_arguments: bool = False,
+    spans_deploy: bool = False,
 ) -> Difference:
-    """Compare two inputs. An argument is no field, because the caller has chosen to pass it."""
+    """Compare two inputs. An argument is no field, because the caller has chosen to pass it.
+
+    With `spans_deploy`, further fields need not be empty.
+    """
     if is_same_payload(recorded, given, run_level):
         return Difference.NONE
     try:
@@ -40,8 +48,8 @@ def difference_of(
         old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
         if has_arguments and len(old) != len(new):
             return Difference.OTHER
-        if _adds_only_empty_fields(old, new) or _adds_only_empty_fields(new, old):
-            return Difference.EMPTY_FIELDS
+        if _only_adds_fields(old, new, spans_deploy) or _only_adds_fields(new, old, spans_deploy):
+            return Difference.FURTHER_FIELDS
     except TypeError, ValueError, RecursionError:
         pass
     return Difference.OTHER
@@ -54,16 +62,19 @@ def is_empty(value: Any) -> bool:
     return not value or value == _GO_ZERO_TIME
 
 
-def _adds_only_empty_fields(old: Any, new: Any) -> bool:
-    """Return whether decoded JSON has an older value in its order, and else only empty fields."""
+def _only_adds_fields(old: Any, new: Any, allows_any: bool) -> bool:
+    """Return whether decoded JSON has an older value in its order, and else only further fields."""
     kind = class_of(old)
     if kind is not class_of(new):
         return False
     if kind is list:
-        return len(old) == len(new) and all(map(_adds_only_empty_fields, old, new))
+        pairs = zip(old, new, strict=False)
+        return len(old) == len(new) and all(_only_adds_fields(*two, allows_any) for two in pairs)
     if kind is not dict:
         return bool(old == new)
     return list(old) == [key for key in new if key in old] and all(
-        _adds_only_empty_fields(old[key], value) if key in old else is_empty(value)
-        for key, value in new.items()
+        _only_adds_fields(old[key], item, allows_any)
+        if key in old
+        else allows_any or is_empty(item)
+        for key, item in new.items()
     )

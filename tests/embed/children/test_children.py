@@ -314,7 +314,7 @@ def test_a_refused_start_is_logged_only_if_nobody_has_seen_it(
         await ctx.child(double, "later", 1)
         await ctx.child(double, "last", 1)
 
-    with fusee.Engine.open(":memory:", workflows=[*FLOWS, parent]) as engine:
+    with fusee.Engine.open(":memory:", workflows=[*FLOWS, parent], strict=False) as engine:
         engine.sync.run(parent, "p")
 
     assert caplog.text.count("never retrieved") == reports

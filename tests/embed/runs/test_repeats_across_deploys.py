@@ -100,3 +100,22 @@ async def test_strict_refuses_a_further_argument():
 
         with pytest.raises(ValueError, match="start-input-differs"):
             await once.start(order, "order", 1, notify=False)
+
+
+@in_loop
+async def test_after_a_deploy_any_further_field_or_argument_may_be_a_default(tmp_path):
+    async with fusee.Engine.open(tmp_path, workflows=[order], build="old") as engine:
+        await send_all(engine, {"item": "tea"})
+
+    @fusee.workflow(name="order")
+    async def wider(ctx, value, notify=True, is_rush=True):
+        await order.fn(ctx, value)
+
+    async with fusee.Engine.open(tmp_path, workflows=[wider], build="wider") as engine:
+        once = engine.options(request_id="click")
+        assert (await once.start(wider, "order", {"item": "tea"})).input_differs
+
+    async with fusee.Engine.open(tmp_path, workflows=[order], build="new") as engine:
+        assert await send_all(engine, {"item": "tea", "is_gift": True}) == (True, True, "changed")
+        with pytest.raises(ValueError, match="start-input-differs"):
+            await send_all(engine, {"item": "jam", "is_gift": True})

@@ -90,8 +90,9 @@ async def misbehaves(
     return await op.outcome()
 
 
-def engine_of(path: Any = ":memory:", processes: int = 1) -> Engine:
-    return Engine.open(path, workflows=[computes, misbehaves], step_processes=processes, drain=0)
+def engine_of(path: Any = ":memory:", processes: int = 1, **settings: Any) -> Engine:
+    flows = [computes, misbehaves]
+    return Engine.open(path, workflows=flows, step_processes=processes, drain=0, **settings)
 
 
 async def workers_in(place: Path, count: int = 1) -> list[int]:
@@ -138,7 +139,7 @@ def test_steps_share_a_bounded_pool_that_ends_with_the_engine(library):
 @in_loop
 async def test_errors_of_a_worker_reach_the_code_and_leave_the_worker_usable(tmp_path):
     place = str(tmp_path)
-    async with engine_of() as engine:
+    async with engine_of(strict=False) as engine:
         declined = await cause_of(engine.run(misbehaves, "a", "raise", place))
         exited = await cause_of(engine.run(misbehaves, "b", "exit", place))
         unfit = await cause_of(engine.run(misbehaves, "c", "unpicklable", place, 2))

@@ -1,0 +1,43 @@
+"""Compare a repeated start, signal or update with the one that its run has recorded."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.engine.commands.reuse import SEARCHED_RECORDS_MAX
+from fusee.engine.runs.run_state import encoded_turns
+from fusee.record.codec.difference import Difference, difference_of
+from fusee.record.kinds import BuildChanged
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.runs.run_state import FinishedRun, RunState
+
+
+def difference_in(
+    core: Core,
+    run: RunState | FinishedRun,
+    recorded: bytes,
+    given: bytes,
+    *,
+    has_arguments: bool = False,
+) -> Difference:
+    """Return how two inputs differ. After a deploy, any further field may be a new default."""
+    level = run.facts().format_level
+    found = difference_of(recorded, given, level, has_arguments=has_arguments)
+    if found is Difference.OTHER and _began_under_another_build(core, run):
+        return difference_of(recorded, given, level, spans_deploy=True)
+    return found
+
+
+def _began_under_another_build(core: Core, run: RunState | FinishedRun) -> bool:
+    records = (record for turn in encoded_turns(run) for record in run.codec.decode(run.head, turn))
+    with suppress(msgspec.MsgspecError, UnicodeDecodeError):
+        for record in islice(records, SEARCHED_RECORDS_MAX):
+            if isinstance(record, BuildChanged):
+                return record.build != core.build
+    return False
