@@ -64,7 +64,7 @@ func TestTheMessagesNameTheLineToWrite(t *testing.T) {
 	const other, changed = fusee.Workflow[int, string]("other"), fusee.Signal[none]("changed")
 	config, log := newLoggedConfig()
 	config.Workflows = append(config.Workflows, other.Define(func(*fusee.Context, int) (string, error) { return "other", nil }))
-	engine := open(t, config)
+	engine := open(t, lenient(config))
 
 	t.Run("a continuation as another workflow", func(t *testing.T) {
 		contains(t, heldText(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {

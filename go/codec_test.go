@@ -84,7 +84,7 @@ func checkRelay(t *testing.T, client fusee.AnyClient) {
 func TestACodecWorksAcrossSimulatedCrashes(t *testing.T) {
 	t.Parallel()
 	config := newConfig(Relay.Define(relay))
-	config.Codec, config.Strict = privateCodec{}, true
+	config.Codec = privateCodec{}
 	fuseetest.Seeds(t, config, 2, fuseetest.Faults{Crash: 0.1, Evict: 0.3}, func(t *testing.T, engine *fuseetest.Engine) {
 		fuseetest.Stub(engine, "remote", echo[private])
 		checkRelay(t, engine)
@@ -100,7 +100,7 @@ func TestValuesOnAServer(t *testing.T) {
 	t.Cleanup(func() { _, _, _ = server.Process.Kill(), server.Wait(), os.RemoveAll(dir) })
 	config, urls := newConfig(Relay.Define(relay)), []string{"http://" + address}
 	config.Dir, config.Settings = "fusee+unix://"+dir+"/server.sock", map[string]any{"api": address}
-	config.Codec, config.Strict = privateCodec{}, true
+	config.Codec = privateCodec{}
 	engine, client := open(t, config), must(fusee.Connect(fusee.ClientConfig{URLs: urls, Token: userToken(), Codec: config.Codec}))
 	charge, bank, ended := fusee.RemoteStep[none, float64]{Pool: "go", Name: "charge"}, &brokenBank{}, make(chan error)
 	go func() {
@@ -154,7 +154,7 @@ func (b *brokenBank) charge(ctx context.Context, _ none) (float64, error) {
 func TestADeployFixesAnUnstorableResultAndChangesTheCodec(t *testing.T) {
 	t.Parallel()
 	config, bank := newConfig(), &brokenBank{}
-	config.Dir, config.Strict, config.Settings = t.TempDir(), true, map[string]any{"build": "1"}
+	config.Dir, config.Settings = t.TempDir(), map[string]any{"build": "1"}
 	engine := open(t, config)
 	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		isNil := func(list []int) bool { return must(fusee.Step(ctx, "list", echo, list)) == nil }
@@ -192,7 +192,7 @@ func (panicking) MarshalJSON() ([]byte, error) { panic("a bug") }
 func TestAnUnstorableResultSaysThatItsStepHasRun(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	engine := open(t, config)
+	engine := open(t, lenient(config))
 	for want, result := range map[string]any{
 		"NaN":    math.NaN(),
 		"a bug":  panicking{},

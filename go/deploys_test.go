@@ -87,7 +87,7 @@ func TestARunIsHeldUntilABuildHasTheErrorThatItSaw(t *testing.T) {
 	fusee.Unregister("Gone")
 	config, log := newLoggedConfig()
 	config.Dir, config.Settings = dir, map[string]any{"build": "a"} // No deploy explains the loss.
-	engine = open(t, config)
+	engine = open(t, lenient(config))
 	ok(t, fusee.Signal[int]("other").Send(t.Context(), Script.Get(engine, t.Name()), 0))
 	logs(t, log, "[missing-error-class]")
 	ok(t, engine.Close())
@@ -145,7 +145,7 @@ func TestAPatchIsSplitOnlyIfTwoPlacesGetDifferentAnswers(t *testing.T) {
 	t.Parallel()
 	ids := []string{t.Name() + "-split", t.Name() + "-loop"}
 	config := newConfig()
-	config.Dir, config.Strict = t.TempDir(), true
+	config.Dir = t.TempDir()
 	engine := open(t, config)
 	for _, id := range ids {
 		scripts.Store(id, script(func(ctx *fusee.Context, _ int) (string, error) {

@@ -44,7 +44,7 @@ func leavesATask(ctx *fusee.Context, _ int) (string, error) {
 func TestEachWarningReachesTheLoggerWithItsCode(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	engine := fuseetest.Open(t, config)
+	engine := fuseetest.Open(t, lenient(config))
 	for _, c := range []struct {
 		code    string
 		mistake func(*fusee.Context)
@@ -97,7 +97,7 @@ func TestEachWarningReachesTheLoggerWithItsCode(t *testing.T) {
 func TestStrictHoldsARunUntilItsCodeIsRelaxed(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	config.Dir, config.Strict = t.TempDir(), true
+	config.Dir = t.TempDir()
 	engine := open(t, config)
 	contains(t, heldText(t, start(t, engine, leavesATask)), "unfinished-tasks")
 	ok(t, engine.Close())
@@ -153,10 +153,9 @@ func TestAReplayTestReportsALikelyRename(t *testing.T) {
 		return "", errorOf(fusee.Step(ctx, "quote", func(context.Context, none) (approval, error) { return approval{}, nil }, none{}))
 	})
 
-	fuseetest.Replay(t, config, export)
+	fuseetest.Replay(t, lenient(config), export)
 	contains(t, log, "remark", "note", "code=likely-rename")
 	found := &spy{TB: t}
-	config.Strict = true
 	fuseetest.Replay(found, config, export)
 	contains(t, found.failures, "remark", "likely-rename")
 }
@@ -164,7 +163,7 @@ func TestAReplayTestReportsALikelyRename(t *testing.T) {
 func TestOneSlowTurnIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	config.Strict, config.TurnTimeout = true, time.Second
+	config.TurnTimeout = time.Second
 	var tries atomic.Int32
 	mayEnd := make(chan none)
 	defer close(mayEnd)
@@ -250,10 +249,36 @@ func TestARunRecordsTheSettingBuildOrADigestOfTheExecutable(t *testing.T) {
 	equal(t, buildOf(config), "v1")
 }
 
+func TestAWorkflowThatReturnsTheFirstErrorOfParallelStepsFails(t *testing.T) {
+	t.Parallel()
+	begun := make(chan none)
+	fail := func(context.Context, none) (none, error) {
+		<-begun
+		return none{}, errSoldOut
+	}
+	// The engine cancels this step after the workflow's failure, so nothing awaits its error.
+	hang := func(ctx context.Context, _ none) (none, error) {
+		close(begun)
+		<-ctx.Done()
+		return none{}, ctx.Err()
+	}
+
+	run := start(t, open(t, newConfig()), func(ctx *fusee.Context, _ int) (string, error) {
+		first, second := fusee.StartStep(ctx, "fail", fail, none{}), fusee.StartStep(ctx, "hang", hang, none{})
+		if _, err := first.Get(); err != nil {
+			return "", err
+		}
+		return "", errorOf(second.Get())
+	})
+
+	equal(t, heldText(t, run), "")
+	is(t, errorOf(run.Result(t.Context())), errSoldOut)
+}
+
 func TestTheEndOfAWorkflowReportsTheWorkThatItLoses(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	engine := fuseetest.Open(t, config)
+	engine := fuseetest.Open(t, lenient(config))
 	returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		fusee.StartStep(ctx, "slow", func(ctx context.Context, _ none) (none, error) {
 			return none{}, fuseetest.Sleep(ctx, time.Hour)

@@ -131,7 +131,7 @@ func TestEachEditHasTheEffectThatTheGuideStates(t *testing.T) {
 			Edited.Define(code, fusee.WorkflowOptions{Version: pick(isNew, "2", "3")}),
 			Echo.Define(func(_ *fusee.Context, value bool) (bool, error) { return value, nil }),
 		)
-		config.Dir, config.Strict, config.Settings = dir, true, map[string]any{"build": pick(isNew, "old", "new")}
+		config.Dir, config.Settings = dir, map[string]any{"build": pick(isNew, "old", "new")}
 		return open(t, config)
 	}
 	engine := build(false)

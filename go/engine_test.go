@@ -24,14 +24,14 @@ import (
 func TestParallelRunsLeaveNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
 	const chain = fusee.Workflow[int, int]("chain")
-	engine := open(t, newConfig(chain.Define(func(ctx *fusee.Context, n int) (int, error) {
+	engine := open(t, lenient(newConfig(chain.Define(func(ctx *fusee.Context, n int) (int, error) {
 		task(ctx, func() error { return ctx.Condition(func() bool { return false }, fusee.Forever) })
 		for range 5 {
 			n = must(fusee.Step(ctx, "add", echo, n+1))
 		}
 		both := must(fusee.All(ctx, fusee.StartStep(ctx, "a", echo, n), fusee.StartStep(ctx, "b", echo, 1)))
 		return both[0] + both[1], nil
-	})))
+	}))))
 	var group sync.WaitGroup
 	for i := range 100 {
 		group.Go(func() {
@@ -120,7 +120,7 @@ func TestStepsThatADeadlineOrACloseDisturbs(t *testing.T) {
 			}
 			return "", errors.New("cannot notify")
 		}, none{})
-	})
+	}, fusee.StartOptions{Reuse: fusee.ReuseAllowFailedOnly})
 	<-begun
 	ok(t, first.Close())
 	scripts.Store(t.Name(), func(ctx *fusee.Context, _ int) (string, error) { return "again", mark(ctx, "notify") })

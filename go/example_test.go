@@ -38,7 +38,7 @@ func ExampleOpen() {
 	var workflows []fusee.Definition // Every version that an open run needs.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	engine, err := fusee.Open(ctx, fusee.Config{Workflows: workflows, Codec: fusee.StandardCodec(), Strict: true})
+	engine, err := fusee.Open(ctx, fusee.Config{Workflows: workflows, Codec: fusee.StandardCodec()})
 	if err != nil {
 		log.Fatal(err)
 	}

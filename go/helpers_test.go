@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -56,6 +57,14 @@ func newConfig(more ...fusee.Definition) fusee.Config {
 		Dir: ":memory:", Workflows: append(more, Script.Define(run)),
 		HostLog: io.Discard, Logger: slog.New(slog.DiscardHandler),
 	}
+}
+
+// lenient returns a copy of a configuration in which a mistake only warns.
+func lenient(config fusee.Config) fusee.Config {
+	settings := map[string]any{"strict": false}
+	maps.Copy(settings, config.Settings)
+	config.Settings = settings
+	return config
 }
 
 func open(t *testing.T, config fusee.Config) *fusee.Engine {

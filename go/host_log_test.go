@@ -15,7 +15,7 @@ func TestTheHostsWarningsReachBothHostLogAndLogger(t *testing.T) {
 	hostLog := &logBuffer{}
 	config.HostLog = hostLog
 
-	returns(t, start(t, open(t, config), leavesATask), "done")
+	returns(t, start(t, open(t, lenient(config)), leavesATask), "done")
 
 	logs(t, log, "code=unfinished-tasks")
 	if line := regexp.MustCompile(`(?m)^[-\d]+ [:\d]+,\d{3} WARNING fusee: .*\[unfinished-tasks\]$`); !line.MatchString(hostLog.String()) {
@@ -34,7 +34,7 @@ func TestStandardErrorGetsEachWarningOfTheHostOnce(t *testing.T) {
 		case "Logger":
 			config.Logger = slog.New(slog.DiscardHandler)
 		}
-		returns(t, start(t, open(t, config), leavesATask), "done")
+		returns(t, start(t, open(t, lenient(config)), leavesATask), "done")
 		return
 	}
 	for _, options := range []string{"neither", "HostLog", "Logger"} {

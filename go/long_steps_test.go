@@ -149,7 +149,6 @@ func TestAStepLearnsWhyItMustStop(t *testing.T) {
 func TestOutcomeWaitsUntilACancelledStepHasStopped(t *testing.T) {
 	t.Parallel()
 	config := newConfig()
-	config.Strict = true
 	engine := open(t, config)
 
 	for name, ending := range map[string]struct{ returned, seen error }{

@@ -74,17 +74,12 @@ func billing(ctx *fusee.Context, input money) (money, error) {
 	return money{}, err
 }
 
-func newRefusingConfig() fusee.Config {
-	config := newConfig(Billing.Define(billing))
-	config.Diagnostics = map[string]fusee.Action{"lossy-value": fusee.ActionError}
-	return config
-}
+func newRefusingConfig() fusee.Config { return newConfig(Billing.Define(billing)) }
 
-func TestALossWarnsOnceEvenUnderStrict(t *testing.T) {
+func TestWithoutStrictALossWarnsOnce(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	config.Strict = true
-	engine := open(t, config)
+	engine := open(t, lenient(config))
 
 	returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		must(fusee.Step(ctx, "zero", echo, money{Currency: "EUR"}))
@@ -95,6 +90,23 @@ func TestALossWarnsOnceEvenUnderStrict(t *testing.T) {
 	ok(t, engine.Close())
 	contains(t, log, "level=WARN", lostCents, "code=lossy-value")
 	equal(t, strings.Count(log.String(), "\n"), 1)
+}
+
+func TestAValueThatLosesOnlyItsTypeWarnsAndGoesOn(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	engine := open(t, config)
+
+	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+		fromStep := must(fusee.Step(ctx, "ask", func(context.Context, none) (any, error) { return approval{By: "ann"}, nil }, none{}))
+		return fmt.Sprint(fromStep, must(fusee.Signal[any]("any").Wait(ctx, fusee.Forever))), nil
+	})
+	ok(t, fusee.Signal[any]("any").Send(t.Context(), run, approval{By: "bob"}))
+
+	returns(t, run, "map[by:ann] map[by:bob]")
+	logs(t, log, "code=lost-class")
+	contains(t, log, "level=WARN", "fusee_test.approval within `any`")
+	contains(t, fusee.Signal[any]("any").Send(t.Context(), run, fare), lostCents, "[lossy-value]")
 }
 
 func TestAsAnErrorALossHoldsTheRunAtEachPlace(t *testing.T) {
@@ -142,7 +154,7 @@ func TestALossHoldsItsRunAgainUntilTheSettingAcceptsIt(t *testing.T) {
 			contains(t, heldText(t, Script.Get(engine, t.Name())), lostCents)
 			ok(t, engine.Close())
 
-			config.Diagnostics = nil
+			config.Diagnostics = map[string]fusee.Action{"lossy-value": fusee.ActionWarn}
 			returns(t, Script.Get(open(t, config), t.Name()), "charged 0")
 		})
 	}
@@ -152,7 +164,7 @@ func TestARecordedLossReplaysUnderTheError(t *testing.T) {
 	t.Parallel()
 	config := newConfig()
 	config.Dir = t.TempDir()
-	engine := open(t, config)
+	engine := open(t, lenient(config))
 	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		must(fusee.Step(ctx, "echo", echo, fare))
 		charged, _ := chargesTheFare(ctx, 0)
@@ -162,7 +174,6 @@ func TestARecordedLossReplaysUnderTheError(t *testing.T) {
 	eventually(t, func() bool { return stepsOf(t, run) == "a" })
 	ok(t, engine.Close())
 
-	config.Diagnostics = newRefusingConfig().Diagnostics
 	run = Script.Get(open(t, config), t.Name())
 	ok(t, Poke.Send(t.Context(), run, 1))
 
@@ -205,7 +216,7 @@ func TestNamedArgumentsMayHaveAnyType(t *testing.T) {
 func TestTheTestEngineReportsTheLossesOfStepsStubsAndCalls(t *testing.T) {
 	t.Parallel()
 	config, log := newLoggedConfig()
-	engine := fuseetest.Open(t, config)
+	engine := fuseetest.Open(t, lenient(config))
 	type voucher struct{ Code, by string }
 	fuseetest.Stub(engine, "voucher", func(context.Context, none) (any, error) { return voucher{"a", "b"}, nil })
 
@@ -218,7 +229,8 @@ func TestTheTestEngineReportsTheLossesOfStepsStubsAndCalls(t *testing.T) {
 
 	returns(t, run, "charged 0")
 	contains(t, log, lostCents, "voucher.by", "fusee_test.approval within `any`")
-	equal(t, strings.Count(log.String(), "code=lossy-value"), 3)
+	equal(t, strings.Count(log.String(), "code=lossy-value"), 2)
+	equal(t, strings.Count(log.String(), "code=lost-class"), 1)
 }
 
 func TestInTheTestEngineTheErrorHoldsTheRun(t *testing.T) {
@@ -232,7 +244,7 @@ func TestInTheTestEngineTheErrorHoldsTheRun(t *testing.T) {
 func TestAStepWorkerReportsALossAndFollowsItsVariable(t *testing.T) {
 	t.Parallel()
 	config, address := newConfig(), freeAddress()
-	config.Strict, config.Settings = true, map[string]any{"api": address}
+	config.Settings = map[string]any{"api": address}
 	engine := open(t, config)
 	for _, action := range []string{"warn", "error"} {
 		t.Run(action, func(t *testing.T) {
@@ -301,7 +313,8 @@ func TestAHostThatLacksTheCodeLetsEachLossWarnOnce(t *testing.T) {
 			returns(t, run, "done")
 			ok(t, engine.Close())
 			contains(t, log, lostCents, "coupon.by", "fusee_test.approval within `any`")
-			equal(t, strings.Count(log.String(), "code=lossy-value"), 3)
+			equal(t, strings.Count(log.String(), "code=lossy-value"), 2)
+			equal(t, strings.Count(log.String(), "code=lost-class"), 1)
 		})
 	}
 }

@@ -86,6 +86,7 @@ func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 		returns(t, run, "fine")
 	})
 	t.Run("the log warns of an input that a replay changes", func(t *testing.T) {
+		engine := open(t, lenient(config))
 		var isFixed atomic.Bool
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			must(fusee.Step(ctx, "create-invoice", echo, time.Now()))

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -174,9 +175,15 @@ func errorOfAnswer(status int, body []byte) error {
 	if status == http.StatusRequestEntityTooLarge {
 		answer.Error.Type = string(ErrPayloadTooLarge)
 	}
+	if answer.Error.Type == string(errInvalid) && reusedID.MatchString(answer.Error.Message) {
+		answer.Error.Type = string(ErrInputDiffers)
+	}
 	answer.Error.Cause = answer.Cause
 	return errorOf(answer.Error, nil)
 }
+
+// reusedID finds the engine's refusal of a reused signal ID or update ID, which has no type of its own.
+var reusedID = regexp.MustCompile(`The diagnostic (signal|update)-id-reused is an error`)
 
 func pause(ctx context.Context, d time.Duration) error {
 	select {

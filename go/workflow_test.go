@@ -277,6 +277,7 @@ func (e hidingError) As(target any) bool { return errors.As(e.error, target) }
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	engine := fuseetest.Open(t, newConfig())
+	again := fusee.StartOptions{Reuse: fusee.ReuseAllowFailedOnly}
 
 	t.Run("Is and As see through wrapping and retries", func(t *testing.T) {
 		original := errors.Join(io.EOF, errorList{errSoldOut, &declined{1<<63 - 1}})
@@ -318,7 +319,7 @@ func TestErrors(t *testing.T) {
 			_, err := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 				err := failWith(ctx, errors.Join(&url.Error{Err: cause}, errSoldOut))
 				return "", fmt.Errorf("%s: %w", describe(err), err)
-			}).Result(t.Context())
+			}, again).Result(t.Context())
 			is(t, err, errSoldOut)
 			contains(t, err, want)
 			equal(t, describe(err), want)
@@ -364,11 +365,12 @@ func TestErrors(t *testing.T) {
 		}).Result(t.Context())), fusee.ErrRetriesExhausted, fusee.ErrStepTimeout)
 	})
 	t.Run("a result that cannot be stored is not retried", func(t *testing.T) {
+		engine := fuseetest.Open(t, lenient(newConfig()))
 		for i, result := range []string{"\xff", strings.Repeat("x", 5<<20)} {
 			is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 				code := func(context.Context, none) (string, error) { return result, nil }
 				return fusee.Step(ctx, "bad", code, none{}, fusee.Attempts(3))
-			}).Result(t.Context())), fusee.ErrPayload)
+			}, again).Result(t.Context())), fusee.ErrPayload)
 			equal(t, len(fuseetest.Calls[none](engine, "bad")), i+1)
 		}
 	})
@@ -379,7 +381,7 @@ func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
 	var log logBuffer
 	config := newConfig()
 	config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	engine := fuseetest.Open(t, config)
+	engine := fuseetest.Open(t, lenient(config))
 	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		defer func() {
 			_ = recover()

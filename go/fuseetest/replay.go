@@ -16,7 +16,7 @@ import (
 //
 // It fails the test for a run that would be held or has no code, and if there is no run. It logs
 // each run whose code now passes another input, which a deploy may do. A value whose optional field
-// seems renamed is the diagnostic likely-rename, which fails the test under config.Strict.
+// seems renamed is the diagnostic likely-rename, which by default fails the test.
 func Replay(t testing.TB, config fusee.Config, dir string) {
 	t.Helper()
 	replay(t, config, dir)

@@ -1,5 +1,5 @@
-// Package programs has ordinary, correct programs. Each must run across crashes, under strict,
-// without a hold and without a warning. Below each program is the check of its result.
+// Package programs has ordinary, correct programs. Each must run across crashes, with default
+// settings, without a hold and without a warning. Below each program is the check of its result.
 package programs
 
 import (
@@ -76,12 +76,12 @@ func TestTheHarnessFailsForAHoldAndForAWarning(t *testing.T) {
 	}
 }
 
-// runEach runs each program on an empty engine, under strict and with random crashes besides the
+// runEach runs each program on an empty engine, with random crashes besides the
 // program's own. It fails the test for each hold and each warning.
 func runEach(t *testing.T, workflows []fusee.Definition, programs []registered) {
 	var log syncBuffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	config := fusee.Config{Workflows: workflows, Strict: true, Logger: logger, HostLog: &log, TurnTimeout: time.Minute}
+	config := fusee.Config{Workflows: workflows, Logger: logger, HostLog: &log, TurnTimeout: time.Minute}
 	faults := fuseetest.Faults{Crash: 0.1, Evict: 0.2, DeathsMax: 3}
 	fuseetest.Seeds(t, config, len(programs), faults, func(t *testing.T, engine *fuseetest.Engine) {
 		seed, _ := strconv.Atoi(t.Name()[strings.LastIndex(t.Name(), "=")+1:]) // The name ends with "seed=7".
