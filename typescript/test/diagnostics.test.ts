@@ -9,12 +9,12 @@ import { type TestContext, test } from "node:test";
 import { type Context, Engine, type EngineOptions, signal, step, workflow } from "fusee";
 import { replay, type Simulation, simulate } from "fusee/testing";
 import { z } from "zod";
-import { FUSEE, temporaryDirectory, until } from "./support.js";
+import { FUSEE, pending, temporaryDirectory, until } from "./support.js";
 import { logged, logOf, workbench } from "./workbench.js";
 
 const go = signal<number>("go", { schema: z.number() });
 const end = signal("end");
-const { start } = workbench({ any: { stopOnCancel: true } }, { options: { strict: true } });
+const { start } = workbench({ any: { stopOnCancel: true } });
 
 const forgetful = workflow("forgetful", async (ctx) => {
   void ctx.step("mail", () => Promise.reject(new Error("no address")));
@@ -34,7 +34,7 @@ test("strict holds a run until the setting is relaxed, and the console gets each
     (name) => t.mock.method(console, name, () => {}).mock,
   );
   const options = { dir: temporaryDirectory(t), workflows: [forgetful] };
-  const strict = await open(t, { ...options, strict: true });
+  const strict = await open(t, options);
   const run = await strict.start(forgetful, "a");
   await until(async () => (await run.describe()).pending.map(({ name }) => name).join() === "end");
   await run.signal(end);
@@ -42,7 +42,7 @@ test("strict holds a run until the setting is relaxed, and the console gets each
   assert.match(await until(() => error?.calls[0]?.arguments[0]), /^fusee: .*a\/1 .*\]$/s);
   await strict.close();
 
-  const relaxed = await open(t, options);
+  const relaxed = await open(t, { ...options, strict: false });
   assert.equal(await relaxed.get("a").result(), "done");
   const line = await until(() => warn?.calls.at(-1)?.arguments[0]);
   assert.match(line, /^fusee: a\/1 .*no address.* \[unawaited-failure\]$/);
@@ -53,13 +53,22 @@ test("lost work holds its run under strict", async () => {
     ["unawaited-operation", async (ctx) => void ctx.sleep("1h")],
     ["unawaited-operation", async (ctx) => !!ctx.waitFor(end)],
     ["unawaited-failure", async () => void Promise.reject(new Error("lost"))],
-    ["unreadable-signal", (ctx) => ctx.waitFor(go)],
   ];
   for (const [code, mistake] of mistakes) {
     const run = await start("any", mistake);
-    await run.signal(signal<string>("go"), "no number");
     assert.match(await until(async () => (await run.describe()).heldText), new RegExp(code));
   }
+});
+
+test("a signal of the wrong type is refused, and does not hold its run", async () => {
+  const run = await start("any", (ctx) => ctx.waitFor(go));
+  await pending(run, "go");
+  await assert.rejects(run.signal(signal<string>("go"), "no number"), {
+    name: "PayloadMismatch",
+    message: /unreadable-signal/,
+  });
+  await run.signal(go, 1);
+  assert.equal(await run.result(), 1);
 });
 
 test("races with timers, a logged clock and waits side by side give no warning", async () => {
@@ -101,7 +110,7 @@ test("the work that a run or a step loses has its code", async (t) => {
     "careless",
     (ctx, code: string) => mistakes[code]?.(ctx) as Promise<unknown>,
   );
-  await simulate({ workflows: [careless] }, async (sim) => {
+  await simulate({ workflows: [careless], strict: false }, async (sim) => {
     sim.stub("slow", () => sim.skip("1h"));
     for (const code of Object.keys(mistakes)) {
       await (await sim.signalWithStart(careless, code, code, end)).result();
@@ -132,7 +141,7 @@ test("a predicate that reads the time warns below format level 6", async (t) => 
   // No host of today starts such a run, so a filter lowers the level that the SDK sees.
   const filter = `while read -r line; do printf '%s\\n' "$line" | sed -E 's/("format_level":)[0-9]+/\\15/'; done`;
   const command = ["sh", "-c", `"$0" "$@" | ${filter}`, FUSEE];
-  await (await open(t, { workflows: [timed], command })).run(timed, "a");
+  await (await open(t, { workflows: [timed], command, strict: false })).run(timed, "a");
   await until(() =>
     mock.calls.some((call) => /\[unrecorded-predicate-time\]/.test(call.arguments[0])),
   );
@@ -208,8 +217,8 @@ test("a mistake in a definition is one warning of the process, and as an error r
   const options = { version: "2", retension: "1d" };
   const workflows = [workflow("misspelt", async () => {}, options)];
   await until(() => warnings.length);
-  await open(t, { workflows });
-  await assert.rejects(open(t, { workflows, diagnostics: { "unknown-option": "error" } }), {
+  await open(t, { workflows, strict: false });
+  await assert.rejects(open(t, { workflows }), {
     name: "ConfigError",
     message: /no option retension/,
   });
