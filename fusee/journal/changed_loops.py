@@ -33,7 +33,7 @@ _SIZES = re.compile(
     re.IGNORECASE,
 )
 """The words in the name of a number that says how a loop divides its work."""
-_REQUEST_DIGEST = re.compile(rb'"request_sha256":"[0-9a-f]{64}"|^\{"prompt":"[0-9a-f]{32}"\}$')
+_REQUEST_DIGEST = re.compile(rb'"request_sha256":"[0-9a-f]{64}"|\{"prompt":"[0-9a-f]{32}"\}')
 """What an agent's step records in place of a model's request, in Python and in TypeScript."""
 
 Place = tuple[str, object]

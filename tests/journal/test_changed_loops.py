@@ -34,7 +34,7 @@ SAME_WORK = {
     "a new field": ({"page": 0}, {"page": 0, "size": 4}, {"page": 1, "size": 4}),
     "a conversation": (HISTORY, NEW_HISTORY, [*NEW_HISTORY, {"role": "user", "text": "Bye"}]),
     "a digest": tuple(map(digest_of, "abc")),
-    "a digest in TypeScript": tuple({"prompt": digit * 32} for digit in "abc"),
+    "a digest in TypeScript": tuple({"input": {"prompt": digit * 32}} for digit in "abc"),
     "a conversation that outgrows a payload": (HISTORY, NEW_HISTORY, digest_of(NEW_HISTORY)),
     "the order of a set": ({"tools": [*"abc"]}, {"tools": [*"cab"]}, {"tools": [*"cb"]}),
     "more tools": tuple({"turn": n, "tools": [*t]} for n, t in ((1, "a"), (1, "ab"), (2, "ab"))),
