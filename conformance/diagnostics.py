@@ -35,6 +35,8 @@ _SETTINGS = (
 )
 _START: Json = {"call": "start", "input": 1}
 _WAIT: Json = {"do": "wait", "signal": "go"}
+_KID: Json = {"do": "child", "workflow": "main", "id": "@-kid", "input": 2, "as": "kid"}
+_KID_STARTED: Json = {"do": "started", "child": "kid"}
 _RAISE: Json = {"do": "raise", "message": "no"}
 
 
@@ -97,6 +99,10 @@ CASES = (
     Case(
         "child-not-started",
         [{"do": "child", "workflow": "main", "id": "@", "input": 1, "as": "child"}],
+    ),
+    Case(
+        "unawaited-child",
+        [{"do": "if_input", "equals": 1, "then": [_KID, _KID_STARTED], "else": [_WAIT]}],
     ),
     Case("large-journal", [*_MANY_READS, _WAIT]),
     Case("large-arguments", [_step("$input")], [_LARGE]),

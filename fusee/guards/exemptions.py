@@ -64,6 +64,8 @@ class _Site:
 class _LoneFunction(WorkflowFunction):
     """Follows no calls, so that a helper may format a value on its way to the log."""
 
+    counts_metrics_as_logs = True
+
     @override
     def callees(self, call: ast.Call) -> list[tuple[Module, Function]]:
         return []

@@ -25,7 +25,7 @@ def is_log_call(function: WorkflowFunction, node: ast.AST) -> bool:
     """Return whether a node calls `print`, or a method of a logger or of a metric."""
     match node:
         case ast.Call(func=ast.Attribute(value=ast.Call(func=owner) | owner, attr=method)):
-            if _MEASURES.fullmatch(method):
+            if function.counts_metrics_as_logs and _MEASURES.fullmatch(method):
                 is_dropped = isinstance(function.parent(node), ast.Expr)
                 return is_dropped and bool(_METER.fullmatch(last_name(owner)))
             return method in _LOG_METHODS and bool(_LOGGER.fullmatch(last_name(owner)))

@@ -24,6 +24,9 @@ _PARTIAL = "functools.partial"
 class WorkflowFunction:
     """A function or lambda that runs as workflow code."""
 
+    counts_metrics_as_logs = False
+    """A replay records a metric again, which is worth a finding but not a hold."""
+
     def __init__(self, project: Project, module: Module, scope: Scope) -> None:
         self.project = project
         self.module = module

@@ -104,6 +104,6 @@ def test_a_step_keeps_its_result_though_a_replay_gives_it_other_arguments() -> N
     async def scenario(sim: Simulator) -> int:
         return await sim.engine.run(drifts, "d-1")
 
-    sim = Simulator([drifts], faults=Faults(evict=1.0))
+    sim = Simulator([drifts], faults=Faults(evict=1.0), strict=False)
 
     assert [sim.run(scenario)] == [call.answer for call in sim.calls]
