@@ -121,7 +121,10 @@ final class Codec {
     }
 
     private Codec(
-            Consumer<ObjectMapper> customizer, boolean isFormer, boolean usesSnapshots, Consumer<Losses.Loss> reporter) {
+            Consumer<ObjectMapper> customizer,
+            boolean isFormer,
+            boolean usesSnapshots,
+            Consumer<Losses.Loss> reporter) {
         this.customizer = customizer;
         this.reporter = reporter;
         this.usesSnapshots = usesSnapshots;

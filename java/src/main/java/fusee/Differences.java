@@ -234,6 +234,9 @@ final class Differences {
                 && !formOf(value).hasOwnEncoding
                 && (copy == null || isOfJdk(copy.getClass()) || !formOf(copy).hasOwnEncoding)) {
             losses.addClass(value, copy);
+            if (!formOf(value).isBean && !(value instanceof Enum)) { // Jackson sees none of its fields.
+                noteLostFields(value, null, "give it @JsonProperty", losses);
+            }
         }
     }
 

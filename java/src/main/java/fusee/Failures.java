@@ -287,9 +287,19 @@ final class Failures {
         }
         answer.error.cause = answer.cause;
         answer.error.type = status == 413 ? "PayloadTooLarge" : answer.error.type;
+        if (refusesReusedId(answer.error.type, String.valueOf(answer.error.message))) {
+            answer.error.type = "InputDiffers";
+        }
         RuntimeException error = restore(answer.error);
         return error instanceof ApplicationException
                 ? new FuseeException(answer.error.type, error.getMessage(), error.getCause())
                 : error;
+    }
+
+    /** The engine's refusal of a reused signal ID or update ID has no type of its own. */
+    private static boolean refusesReusedId(String type, String message) {
+        return type.equals("ValueError")
+                && (message.contains("The diagnostic signal-id-reused is an error")
+                        || message.contains("The diagnostic update-id-reused is an error"));
     }
 }

@@ -49,16 +49,20 @@ final class Losses {
         Class<?> lost = value instanceof Enum<?> constant ? constant.getDeclaringClass() : value.getClass();
         if (isOfUser(lost) && !onlyInitializes(lost, copy)) {
             boolean isUndeclared = copy != null && copy.getClass().getName().startsWith("java.");
-            add(isUndeclared ? "lost-class" : LOSSY_VALUE, "a " + lost.getName() + " would come back as "
-                    + (copy == null ? "null" : "a " + copy.getClass().getName())
-                    + "; declare its exact class, or give the declared type @JsonTypeInfo and @JsonSubTypes");
+            add(
+                    isUndeclared ? "lost-class" : LOSSY_VALUE,
+                    "a " + lost.getName() + " would come back as "
+                            + (copy == null ? "null" : "a " + copy.getClass().getName())
+                            + "; declare its exact class, or give the declared type @JsonTypeInfo and @JsonSubTypes");
         }
     }
 
     /** Notes that the copy lacks the value of a field. */
     void addField(Field lost, String remedy) {
         if (isOfUser(lost.getDeclaringClass())) {
-            add(LOSSY_VALUE, "the field " + nameOf(lost) + " would be lost; " + remedy + ", or mark the field @JsonIgnore");
+            add(
+                    LOSSY_VALUE,
+                    "the field " + nameOf(lost) + " would be lost; " + remedy + ", or mark the field @JsonIgnore");
         }
     }
 
@@ -70,7 +74,8 @@ final class Losses {
     private void add(String code, String loss) {
         if (found.size() < LOSSES_MAX && (field == null || !hasOwnEncoding(field))) {
             found = new LinkedHashSet<>(found);
-            found.add(new Loss(code, "in " + (field == null ? "a stored " + type.getTypeName() : nameOf(field)) + ", " + loss));
+            found.add(new Loss(
+                    code, "in " + (field == null ? "a stored " + type.getTypeName() : nameOf(field)) + ", " + loss));
         }
     }
 

@@ -137,8 +137,8 @@ class SnapshotsTest {
             new TypeReference<Map<String, Box<Line>>>() {}.getType());
     private static final List<Type> OTHERS = List.of(Ignoring.class, Paid.class, Loose.class);
 
-    private final List<String> shortLosses = new ArrayList<>();
-    private final List<String> generalLosses = new ArrayList<>();
+    private final List<Losses.Loss> shortLosses = new ArrayList<>();
+    private final List<Losses.Loss> generalLosses = new ArrayList<>();
     private final Codec withSnapshots = new Codec(Codec.DEFAULT, shortLosses::add);
     private final Codec general = new Codec(new Codec(mapper -> {}), generalLosses::add);
 

@@ -110,7 +110,7 @@ class StarterTest {
     /** Returns the arguments for the page's basic blocks and the one with a word, in a new folder and on free ports. */
     private List<String> arguments(String word) throws IOException {
         String yaml = blocks("yaml")
-                .filter(block -> block.contains(word) || block.contains("strict") || block.contains("show-details"))
+                .filter(block -> block.contains(word) || block.contains("diagnostics") || block.contains("show-details"))
                 .collect(Collectors.joining("---\n"))
                 .replace("dir: data", "dir: " + folder + "/data");
         yaml = Pattern.compile("127.0.0.1:\\d+")
@@ -156,7 +156,7 @@ class StarterTest {
 
     @Test
     void aStandaloneEngineUsesItsBeansEvenIfTheyAreLazy() throws Exception {
-        try (App app = start("strict", "--spring.main.lazy-initialization=true");
+        try (App app = start("diagnostics", "--spring.main.lazy-initialization=true");
                 var tenant = MDC.putCloseable("tenant", " of acme")) {
             assertEquals("200 payment-990", app.send("PUT", ORDER).join());
             app.awaitStatus(READINESS, 200);
@@ -265,7 +265,7 @@ class StarterTest {
                 "-cp",
                 classPath,
                 "shop.Shop");
-        Process shop = spawn(Stream.concat(java, arguments("strict").stream()).toArray(String[]::new));
+        Process shop = spawn(Stream.concat(java, arguments("diagnostics").stream()).toArray(String[]::new));
         try {
             eventually(() ->
                     !shop.isAlive() || Files.readString(folder.resolve("log")).contains("Started Shop"));
@@ -282,7 +282,7 @@ class StarterTest {
 
     @Test
     void withOnStopRaiseADeadHostOnlyFailsCallsAndHealth() throws Exception {
-        try (App app = start("strict", "--fusee.on-stop=raise")) {
+        try (App app = start("diagnostics", "--fusee.on-stop=raise")) {
             ProcessHandle.of(app.engine().hostPid()).orElseThrow().destroyForcibly();
             eventually(app.engine().onExit()::isDone);
             assertThat(app.get(HEALTH + "/fusee")).startsWith("503").contains("the engine has stopped");
@@ -310,7 +310,7 @@ class StarterTest {
     void aBadPropertyStopsTheStartBeforeTheWebServerListens(String property, String advice, CapturedOutput log) {
         assertThrows(
                 RuntimeException.class,
-                () -> start("strict", "--fusee." + property).close());
+                () -> start("diagnostics", "--fusee." + property).close());
         assertThat(log)
                 .containsSubsequence("APPLICATION FAILED TO START", "Fusee cannot open", advice)
                 .doesNotContain("Tomcat started");

@@ -23,7 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** The programs of this package run under {@code strict}, through crashes, without a hold or a warning. */
+/** The programs of this package run with default settings, through crashes, without a hold or a warning. */
 class ProgramsTest {
     private static final TestEngine.Faults FAULTS = new TestEngine.Faults(0.3, 0, 0.2);
 
@@ -35,7 +35,7 @@ class ProgramsTest {
         var warnings = new CopyOnWriteArrayList<String>();
         Logger logger = Logger.getLogger("fusee.programs");
         logger.setFilter(line -> !warnings.add(line.getMessage()));
-        Engine.Builder builder = Engine.builder().strict(true).logger(System.getLogger(logger.getName()));
+        Engine.Builder builder = Engine.builder().logger(System.getLogger(logger.getName()));
         programs.forEach(program -> program.register(builder));
         var waiting = new ArrayDeque<>(programs);
         var current = new AtomicReference<>(programs.get(0));
@@ -62,7 +62,7 @@ class ProgramsTest {
         }
     }
 
-    /** Its check passes. Under {@code strict}, its lost task holds the run, and its ignored cancellation is a warning. */
+    /** Its check passes. Its lost task holds the run, and its ignored cancellation is a warning. */
     private record Wrong(boolean losesTask) implements Program {
         static final Workflow<Void, Void> WRONG = Workflow.of("wrong", Void.class, Void.class);
 

@@ -42,7 +42,7 @@ class ApplicationsTest extends Scripts {
 
     @Test
     void aStepGetsACaughtException() {
-        TestEngine.forSeeds(builder().strict(true), TestEngine.Faults.crashes(0.3), 3, engine -> {
+        TestEngine.forSeeds(builder(), TestEngine.Faults.crashes(0.3), 3, engine -> {
             engine.serve(Serving.pools("far").step(REMOTE, ApplicationsTest::describe));
             engine.stub("stubbed", Post.class, ApplicationsTest::describePost);
             var run = start(engine, ctx -> {
@@ -82,6 +82,7 @@ class ApplicationsTest extends Scripts {
         var rounds = Workflow.of("rounds", int.class, String.class);
         var changed = Signal.of("changed");
         try (Engine engine = builder()
+                .strict(false)
                 .workflow(other, (ctx, input) -> "other")
                 .workflow(rounds, (ctx, round) -> {
                     Task<Integer> task = ctx.fork(() -> round + 1);

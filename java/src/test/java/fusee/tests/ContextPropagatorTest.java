@@ -54,7 +54,7 @@ class ContextPropagatorTest extends Scripts {
     @TempDir
     Path folder;
 
-    private final Engine.Builder builder = builder().strict(true).contextPropagator(WITH_MDC);
+    private final Engine.Builder builder = builder().contextPropagator(WITH_MDC);
 
     @BeforeEach
     void setTenant() {

@@ -92,7 +92,9 @@ class DeploysTest extends Scripts {
             Run<String> run = engine.start(SCRIPT, id, 0);
             eventually(() -> marksOf(run).equals("declined"));
         }
-        try (Engine engine = open(dir, "a")) { // No deploy explains the loss.
+        // No deploy explains the loss.
+        try (Engine engine =
+                builder().directory(dir).setting("build", "a").strict(false).open()) {
             Run<String> run = engine.get(SCRIPT, id);
             run.signal(Signal.of("other", Integer.class), 1);
             eventually(() -> logOf(run).toString().contains("[missing-error-class]"));
@@ -175,7 +177,7 @@ class DeploysTest extends Scripts {
             }
             return "done";
         });
-        try (Engine engine = builder().directory(dir).strict(true).open()) {
+        try (Engine engine = builder().directory(dir).open()) {
             List.of(split, loop).forEach(id -> engine.get(SCRIPT, id).signal(POKE, 1));
             contains(heldText(engine.get(SCRIPT, split)), "split-patch", "DeploysTest.java:");
             assertEquals("charge", marksOf(engine.get(SCRIPT, split)));

@@ -12,6 +12,7 @@ import fusee.TestEngine;
 import fusee.Update;
 import fusee.Workflow;
 import fusee.errors.ConfigException;
+import fusee.errors.PayloadMismatchException;
 import fusee.errors.UpdateFailedException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -30,7 +31,6 @@ class DiagnosticsTest extends Scripts {
 
     @AutoClose
     static final Engine strict = builder()
-            .strict(true)
             .diagnostic("inexact-error-copy", DiagnosticAction.ERROR)
             .diagnostic("handlers-at-continue", DiagnosticAction.WARN)
             .turnTimeout(Duration.ofMillis(500))
@@ -78,10 +78,10 @@ class DiagnosticsTest extends Scripts {
     @Test
     void strictHoldsARunUntilTheSettingIsRelaxed() {
         String id = register(DiagnosticsTest::forgetsAFailure);
-        try (Engine engine = builder().directory(folder).strict(true).open()) {
+        try (Engine engine = builder().directory(folder).open()) {
             contains(heldText(engine.start(SCRIPT, id, 0)), "has not called its get()", "unawaited-failure");
         }
-        try (Engine engine = builder().directory(folder).open()) {
+        try (Engine engine = builder().directory(folder).strict(false).open()) {
             Run<String> run = engine.get(SCRIPT, id);
             assertEquals("done done", run.result() + " " + marksOf(run));
             awaitLine(run, "unawaited-failure");
@@ -90,7 +90,7 @@ class DiagnosticsTest extends Scripts {
 
     @Test
     void theEndOfAWorkflowOrAnUpdateReportsTheWorkThatItLeaves() {
-        try (TestEngine engine = TestEngine.open(builder())) {
+        try (TestEngine engine = TestEngine.open(builder().strict(false))) {
             Run<String> abandoning = start(
                     engine,
                     ctx -> ctx.startVoidStep("slow", () -> engine.skip(HOUR)).isDone());
@@ -130,7 +130,7 @@ class DiagnosticsTest extends Scripts {
             ctx.await(() -> !ctx.handlersDone());
             return ctx.continueAsNew(rounds, 1);
         });
-        try (TestEngine engine = TestEngine.open(builder)) {
+        try (TestEngine engine = TestEngine.open(builder.strict(false))) {
             Run<String> run = engine.start(rounds, "busy-handler", 0);
             run.signal(POKE, 1);
             assertEquals("done", run.result());
@@ -178,7 +178,7 @@ class DiagnosticsTest extends Scripts {
 
         public static void main(String[] level) {
             LOGGER.setLevel(java.util.logging.Level.parse(level[0]));
-            var builder = Engine.builder().inMemory().logger(System.getLogger(LOGGER.getName()));
+            var builder = Engine.builder().inMemory().strict(false).logger(System.getLogger(LOGGER.getName()));
             builder.workflow(
                     SCRIPT,
                     (ctx, none) -> String.valueOf(ctx.fork(() -> sleep(ctx)).isDone()));
@@ -271,14 +271,17 @@ class DiagnosticsTest extends Scripts {
     }
 
     @Test
-    void aSignalWithAnAddedFieldIsReadAndOneWithoutARequiredFieldIsReported() {
+    void aSignalWithAnAddedFieldIsReadAndOneWithoutARequiredFieldIsRefused() {
         Script script = ctx -> ctx.waitFor(Signal.of("approval", Approval.class));
         Run<String> newer = start(strict, script);
         newer.signal(Signal.of("approval", NewerApproval.class), new NewerApproval(true, "web"));
         assertEquals(new Approval(true, null) + " []", heldText(newer) + " " + logOf(newer));
         Run<String> renamed = start(strict, script);
-        renamed.signal(Signal.of("approval", RenamedApproval.class), new RenamedApproval(true, ""));
-        contains(heldText(renamed), "unreadable-signal", "isApproved");
+        eventually(() -> !renamed.describe().pending().isEmpty());
+        var refusal = assertThrows(
+                PayloadMismatchException.class,
+                () -> renamed.signal(Signal.of("approval", RenamedApproval.class), new RenamedApproval(true, "")));
+        contains(refusal, "unreadable-signal", "isApproved");
     }
 
     @Test
@@ -292,15 +295,12 @@ class DiagnosticsTest extends Scripts {
         Path export = folder.resolve("export");
         fusee("export", export, "--dir", folder.resolve("data"));
         SCRIPTS.put(id, ctx -> ctx.step("ask", () -> new After("yes")) != null);
-        TestEngine.replay(builder(), export);
+        TestEngine.replay(builder().strict(false), export);
         contains(
                 LOG.stream().filter(line -> line.contains(id)).toList(),
                 "lacks the key \"comment\" and has the unknown key \"note\"",
                 "[likely-rename]");
-        contains(
-                assertThrows(
-                        AssertionError.class, () -> TestEngine.replay(builder().strict(true), export)),
-                "likely-rename");
+        contains(assertThrows(AssertionError.class, () -> TestEngine.replay(builder(), export)), "likely-rename");
     }
 
     @Test

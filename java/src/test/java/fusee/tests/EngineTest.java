@@ -47,7 +47,7 @@ class EngineTest extends Scripts {
     void evictedRunsKeepNoThreadAndShareNoThreadLocal() {
         Set<Thread> threads = ConcurrentHashMap.newKeySet();
         TENANT.set("of the opener");
-        Engine engine = builder().loadedMax(5).open();
+        Engine engine = builder().loadedMax(5).strict(false).open();
         try (engine) {
             var runs = IntStream.range(0, 110)
                     .mapToObj(i -> start(engine, ctx -> {

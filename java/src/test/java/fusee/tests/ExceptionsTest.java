@@ -154,11 +154,13 @@ class ExceptionsTest extends Scripts {
 
     @Test
     void aResultThatCannotBeStoredIsNotRetried() {
-        causeOf(start(engine, ctx -> ctx.step("bad", () -> "\ud83d", Retry.attempts(3))), EncodeException.class);
-        causeOf(
-                start(engine, ctx -> ctx.step("bad", () -> "x".repeat(5 << 20), Retry.attempts(3))),
-                PayloadTooLargeException.class);
-        assertEquals(2, engine.calls("bad", Void.class).size());
+        try (var lenient = TestEngine.open(builder().strict(false))) {
+            causeOf(start(lenient, ctx -> ctx.step("bad", () -> "\ud83d", Retry.attempts(3))), EncodeException.class);
+            causeOf(
+                    start(lenient, ctx -> ctx.step("bad", () -> "x".repeat(5 << 20), Retry.attempts(3))),
+                    PayloadTooLargeException.class);
+            assertEquals(2, lenient.calls("bad", Void.class).size());
+        }
         assertEquals("cut ?", caught(new IllegalStateException("cut \ud83d"), Throwable::getMessage));
     }
 

@@ -36,14 +36,14 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A value whose copy differs from it gives the diagnostic {@code lossy-value}, and no other value does. */
+/** A value whose copy differs from it gives {@code lossy-value} or {@code lost-class}, and no other value does. */
 class LossesTest extends Scripts {
     private static final Workflow<Entry, Entry> BOOK = Workflow.of("book", Entry.class, Entry.class);
     private static final RunStream<Entry> ENTRIES = RunStream.of("entries", Entry.class);
 
     @AutoClose
     static final Engine stopping =
-            booking().diagnostic("lossy-value", DiagnosticAction.ERROR).open();
+            booking().diagnostic("lost-class", DiagnosticAction.ERROR).open();
 
     @TempDir
     Path folder;
@@ -131,7 +131,23 @@ class LossesTest extends Scripts {
                 Map.of(Colour.RED, 1),
                 Optional.of(new Entry()),
                 new Entry[] {new Entry()})) {
-            contains(loss(Box.class, new Box(value)), "$Box.value, a fusee.tests.LossesTest$", "[lossy-value]");
+            contains(loss(Box.class, new Box(value)), "$Box.value, a fusee.tests.LossesTest$", "[lost-class]");
+        }
+    }
+
+    @Test
+    void byDefaultAnUndeclaredClassOnlyWarnsUnlessItsDataIsLost() {
+        record Undeclared(Object value) {}
+        var hidden = new Hidden();
+        hidden.cents = 5;
+        try (Engine engine = builder().open()) {
+            Run<String> kept = start(engine, ctx -> ctx.step("a", () -> new Undeclared(new Entry())));
+            Run<String> lost = start(engine, ctx -> ctx.step("a", () -> new Undeclared(hidden)));
+
+            assertEquals("Undeclared[value={note=secret}]", heldText(kept));
+            eventually(() -> LOG.stream()
+                    .anyMatch(line -> line.contains("$1Undeclared.value") && line.endsWith("[lost-class]")));
+            contains(heldText(lost), "$Hidden.cents would be lost", "lossy-value");
         }
     }
 
@@ -167,9 +183,9 @@ class LossesTest extends Scripts {
     }
 
     @Test
-    void aLossIsLoggedOnceAndTheRunGoesOnAlsoUnderStrict() {
+    void withoutStrictALossIsLoggedOnceAndTheRunGoesOn() {
         record Simulated(Entry entry) {}
-        try (var engine = TestEngine.open(builder().strict(true))) {
+        try (var engine = TestEngine.open(builder().strict(false))) {
             Step.Function<Integer, Simulated> decide = any -> new Simulated(new Refund());
             Run<String> run = start(
                     engine,
@@ -231,14 +247,14 @@ class LossesTest extends Scripts {
         var cents = Step.typed(Entry.class, Integer.class, Entry::cents);
         String id = register(ctx -> mark(ctx, "a") + ctx.step("input", cents, new Refund()));
         for (int life = 0; life < 2; life++) {
-            try (Engine engine = builder()
-                    .directory(folder)
-                    .diagnostic("lossy-value", DiagnosticAction.ERROR)
-                    .open()) {
+            try (Engine engine = builder().directory(folder).open()) {
                 contains(heldText(life == 0 ? engine.start(SCRIPT, id, 0) : engine.get(SCRIPT, id)), "lossy-value");
             }
         }
-        try (Engine engine = builder().directory(folder).open()) {
+        try (Engine engine = builder()
+                .directory(folder)
+                .diagnostic("lossy-value", DiagnosticAction.WARN)
+                .open()) {
             assertEquals("a5", engine.get(SCRIPT, id).result());
         }
     }
@@ -247,9 +263,9 @@ class LossesTest extends Scripts {
     void asAnErrorOnAStepWorkerALossMakesTheResultUnstorable() throws Exception {
         var decide = RemoteStep.of("java", "decide", Integer.class, Entry.class);
         String address = freeAddress();
-        try (Engine engine = builder().strict(true).setting("api", address).open()) {
+        try (Engine engine = builder().setting("api", address).open()) {
             StepWorker worker = StepWorker.builder("http://" + address)
-                    .command("env", "FUSEE_DIAGNOSTICS=lossy-value=error", FUSEE)
+                    .command(FUSEE)
                     .step(decide, any -> new Refund())
                     .open();
             try (worker) {

@@ -25,7 +25,7 @@ class ManualTest extends Scripts {
             }
             class Examples {
                 Workflow<Order, String> CHECKOUT; Order order; Shop shop; Bank bank;
-                Engine.Builder builder; Client client; Context ctx;
+                Engine.Builder builder; Client client; Context ctx; String token;
             """;
 
     @Test

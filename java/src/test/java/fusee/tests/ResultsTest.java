@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import com.fasterxml.jackson.core.type.TypeReference;
 import fusee.Client;
 import fusee.Context;
+import fusee.DiagnosticAction;
 import fusee.Engine;
 import fusee.RemoteStep;
 import fusee.Retry;
@@ -48,6 +49,7 @@ class ResultsTest extends Scripts {
         engine = builder()
                 .workflow(RELAY, ResultsTest::relay)
                 .throwCheckedExceptions()
+                .diagnostic("unstorable-result", DiagnosticAction.WARN)
                 .setting("api", address)
                 .open();
         worker = StepWorker.builder("http://" + address)
@@ -108,11 +110,11 @@ class ResultsTest extends Scripts {
     @Test
     void strictHoldsTheRunAndAFixedStepRunsWithItsKey(@TempDir Path folder) {
         String id = register(ctx -> ctx.step("charge", () -> charge(0)));
-        try (Engine strict = builder().directory(folder).strict(true).open()) {
+        try (Engine strict = builder().directory(folder).open()) {
             contains(heldText(strict.start(SCRIPT, id, 0)), "has run", "surrogate", "unstorable-result");
         }
         SCRIPTS.put(id, ctx -> ctx.step("charge", () -> charge(1)));
-        try (Engine strict = builder().directory(folder).strict(true).open()) {
+        try (Engine strict = builder().directory(folder).open()) {
             assertEquals("x", strict.get(SCRIPT, id).result());
         }
         assertEquals(List.of(id + "/1/1", id + "/1/1"), keysOf(id));

@@ -337,27 +337,29 @@ class TasksTest extends Scripts {
 
     @Test
     void anEvictionPerformsNoStepAndLogsNothing() {
-        var run = start(engine, ctx -> {
-            ctx.fork(() -> ctx.run("loose", () -> {
-                ctx.logger().log(Level.INFO, "stepping");
-                throw new Declined(1);
-            }));
-            ctx.fork(() -> ctx.await(() -> false));
-            try {
-                ctx.logger().log(Level.INFO, "waiting {0}", 1);
-                return sleep(ctx);
-            } finally {
-                ctx.logger().log(Level.INFO, "leaving");
-                mark(ctx, "release");
-            }
-        });
-        engine.crash();
-        engine.skip(Duration.ofMinutes(1));
-        assertEquals(0, engine.calls("release", Void.class).size());
-        assertEquals("slept", run.result());
-        assertEquals(1, engine.calls("release", Void.class).size());
-        contains(logOf(run), "waiting 1", "stepping", "leaving", "has not called its get", "before 1 of its tasks");
-        assertEquals(5, logOf(run).size());
+        try (var lenient = TestEngine.open(builder().strict(false))) {
+            var run = start(lenient, ctx -> {
+                ctx.fork(() -> ctx.run("loose", () -> {
+                    ctx.logger().log(Level.INFO, "stepping");
+                    throw new Declined(1);
+                }));
+                ctx.fork(() -> ctx.await(() -> false));
+                try {
+                    ctx.logger().log(Level.INFO, "waiting {0}", 1);
+                    return sleep(ctx);
+                } finally {
+                    ctx.logger().log(Level.INFO, "leaving");
+                    mark(ctx, "release");
+                }
+            });
+            lenient.crash();
+            lenient.skip(Duration.ofMinutes(1));
+            assertEquals(0, lenient.calls("release", Void.class).size());
+            assertEquals("slept", run.result());
+            assertEquals(1, lenient.calls("release", Void.class).size());
+            contains(logOf(run), "waiting 1", "stepping", "leaving", "has not called its get", "before 1 of its tasks");
+            assertEquals(5, logOf(run).size());
+        }
     }
 
     @Test
@@ -470,7 +472,7 @@ class TasksTest extends Scripts {
 
     @Test
     void aFailedRunWaitsForTheForksThatItHasCancelledAndNamesTheOthers() {
-        try (var real = builder().strict(true).open()) {
+        try (var real = builder().open()) {
             var run = start(real, ctx -> {
                 var kept = cleansUp(ctx, "undo");
                 ctx.fork(() -> ctx.await(() -> false));
@@ -555,22 +557,23 @@ class TasksTest extends Scripts {
     @Test
     void whatAFailedHandlerLeavesBehindIsLoggedAlsoInAReplay() {
         var book = Update.of("book", Void.class, String.class);
-        var run = poked(
-                ctx -> {
-                    ctx.onSignal(POKE, n -> {
-                        throw new Declined(n);
-                    });
-                    ctx.onUpdate(book, none -> {
-                        cleansUp(ctx);
-                        throw new Declined(2);
-                    });
-                    return sleep(ctx);
-                },
-                1);
-        assertThrows(UpdateFailedException.class, () -> run.update(book, null));
-        engine.crash();
-        run.result();
-        contains(logOf(run), "[signal-handler-failed]", "[handler-fails-on-replay]", "forked go on");
+        try (var lenient = TestEngine.open(builder().strict(false))) {
+            var run = start(lenient, ctx -> {
+                ctx.onSignal(POKE, n -> {
+                    throw new Declined(n);
+                });
+                ctx.onUpdate(book, none -> {
+                    cleansUp(ctx);
+                    throw new Declined(2);
+                });
+                return sleep(ctx);
+            });
+            run.signal(POKE, 1);
+            assertThrows(UpdateFailedException.class, () -> run.update(book, null));
+            lenient.crash();
+            run.result();
+            contains(logOf(run), "[signal-handler-failed]", "[handler-fails-on-replay]", "forked go on");
+        }
     }
 
     @Test

@@ -108,9 +108,7 @@ class EditsTest {
     }
 
     private Engine.Builder build(boolean isNew) {
-        return Engine.builder()
-                .directory(folder)
-                .setting("build", isNew ? "new" : "old");
+        return Engine.builder().directory(folder).setting("build", isNew ? "new" : "old");
     }
 
     private Engine openWithEdits(boolean isNew) {

@@ -33,7 +33,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Semaphore;
 
-/** The recipes of the page on Temporal work under strict, and across a crash. */
+/** The recipes of the page on Temporal work with default settings, and across a crash. */
 @Timeout(300)
 class FromTemporalTest {
     private static final PrintStream CONSOLE = System.out;
