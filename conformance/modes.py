@@ -74,7 +74,8 @@ class Mode(ABC):
         path = self._folder / f"{name}.toml"
         # A step worker on a busy machine must not lose an attempt.
         web = [f'api = "{api}"', "web.step_lease = 60"] if api else []
-        path.write_text("\n".join([*web, *settings]), encoding="utf-8")
+        # A program with a mistake must have the same journal in every language too.
+        path.write_text("\n".join(["strict = false", *web, *settings]), encoding="utf-8")
         return str(path)
 
     def _open(self, place: Path | str, config: str, definitions: Json) -> None:

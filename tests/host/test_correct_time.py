@@ -40,7 +40,7 @@ def test_a_new_run_has_the_real_time_and_an_open_one_keeps_its_clock(open_host, 
     corrected_us = time.time_ns() // 1000
     start(program, "new")
     program.close()
-    program = open_host([twice], dir=str(tmp_path))
+    program = open_host([twice], dir=str(tmp_path), settings={"strict": False})
     for run_id in ("open", "new"):
         program.call("POST", f"/runs/{run_id}/signals/go", 1)
 

@@ -74,14 +74,14 @@ async def order(ctx, mistake):
 
 def test_an_error_holds_its_run_until_the_setting_is_relaxed(open_host, tmp_path):
     keys.clear()
-    program = open_host([order], dir=str(tmp_path), settings={"strict": True})
+    program = open_host([order], dir=str(tmp_path))
     for mistake in ("turn", "step"):
         program.start(order, mistake, mistake)
     assert "diagnostic:unfinished-tasks" in held(program, "turn")
     assert "diagnostic:write-outside-transaction" in held(program, "step")
     assert program.close() == 0
 
-    program = open_host([order], dir=str(tmp_path))
+    program = open_host([order], dir=str(tmp_path), settings={"strict": False})
 
     assert (program.result("turn"), program.result("step")) == ("paid", "paid")
     assert sorted(keys) == ["step/1/1", "step/1/1", "turn/1/1"]
@@ -111,7 +111,7 @@ def test_a_strict_simulation_reports_the_hold(open_host):
     program.ask("skip", duration="1s")
 
     _, report = program.ask("report")
-    assert "is an error here" in report["problems"][0]
+    assert "unfinished-tasks is an error" in report["problems"][0]
     assert sorted(program.codes()) == ["unfinished-tasks", "write-outside-transaction"]
 
 
@@ -191,7 +191,7 @@ def test_a_signal_that_an_earlier_sdk_has_passed_over_satisfies_no_later_wait(op
     def signal(run_id, name, value=None):
         program.call("POST", f"/runs/{run_id}/signals/{name}", value)
 
-    program = open_host([expense], EarlierProgram, dir=str(tmp_path))
+    program = open_host([expense], EarlierProgram, dir=str(tmp_path), settings={"strict": False})
     for mode in ("waiting", "expired", "continues"):
         program.start(expense, mode, mode)
         signal(mode, "approval", "unknown key")
@@ -199,7 +199,7 @@ def test_a_signal_that_an_earlier_sdk_has_passed_over_satisfies_no_later_wait(op
             signal(mode, "expire")
     assert program.close() == 0
 
-    program = open_host([expense], dir=str(tmp_path))
+    program = open_host([expense], dir=str(tmp_path), settings={"strict": False})
     for mode in ("expired", "continues"):
         signal(mode, "ask%20again")
     wait_until(lambda: program.checks.count(("unknown key", True)) == 2)

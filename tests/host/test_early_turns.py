@@ -25,7 +25,7 @@ class Successor(Program):
 
 @pytest.fixture(scope="module")
 def program():
-    opened = Successor([flow], dir=":memory:")
+    opened = Successor([flow], dir=":memory:", settings={"strict": False})
     yield opened
     opened.kill()
 

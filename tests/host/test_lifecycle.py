@@ -67,16 +67,18 @@ def test_after_the_death_of_either_side_a_step_repeats_with_its_key_and_input(op
         return len(calls)
 
     order = order_with(charge, seen)
-    first = open_host([order], dir=str(tmp_path))
+    # Each replay passes the step another input.
+    options = {"dir": str(tmp_path), "settings": {"diagnostics": {"changed-input": "ignore"}}}
+    first = open_host([order], **options)
     first.start(order, "o")
     wait_until(lambda: calls)
 
     first.kill()
-    second = open_host([order], dir=str(tmp_path))
+    second = open_host([order], **options)
     wait_until(lambda: len(calls) == 2)
     assert second.die() != 0
 
-    assert open_host([order], dir=str(tmp_path)).result("o") == 3
+    assert open_host([order], **options).result("o") == 3
     assert calls == [("o/1/7", 1, 1)] * 3
     assert seen == [seen[0]] * 3
 

@@ -228,7 +228,7 @@ def test_a_result_that_ignores_a_buffered_signal_is_reported(open_host, capfd, w
             await Until(lambda: amounts)
         return sum(amounts)
 
-    host = open_host([total], dir=":memory:")
+    host = open_host([total], dir=":memory:", settings={"strict": False})
     host.start(total, "total", signal={"name": "add", "value": 5})
 
     assert host.result("total") == (5 if waits else 0)
@@ -538,7 +538,7 @@ def test_a_step_that_fails_after_the_workflows_end_is_logged(open_host, capfd):
     async def careful(ctx):
         return await error_in(ctx.step("ship", decline, retry={"attempts": 1}))
 
-    program = open_host([flow], dir=":memory:")
+    program = open_host([flow], dir=":memory:", settings={"strict": False})
     run(program, careful)
     assert run(program, forgetful) == "done"
     assert program.close() == 0

@@ -160,7 +160,7 @@ def sim(faulty, request):
 
 @pytest.fixture(scope="module")
 def faultless():
-    program = Simulation(events_max=5_000)
+    program = Simulation(settings={"strict": False}, events_max=5_000)
     yield program
     program.kill()
 

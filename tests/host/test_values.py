@@ -21,7 +21,13 @@ async def flow(ctx, *value):
 
 @pytest.fixture(scope="module")
 def plain():
-    opened = Program([flow], dir=":memory:", features=["plain_values"], keeps_digits=True)
+    opened = Program(
+        [flow],
+        dir=":memory:",
+        features=["plain_values"],
+        keeps_digits=True,
+        settings={"strict": False},
+    )
     yield opened
     opened.kill()
 

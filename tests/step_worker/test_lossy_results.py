@@ -1,4 +1,4 @@
-"""A step worker cannot hold a run, so `lossy-value` as an error makes its result unstorable."""
+"""A step worker cannot hold a run, so `lost-class` as an error makes its result unstorable."""
 
 import subprocess
 import sys
@@ -32,9 +32,9 @@ async def buy(ctx: Context):
 def test_the_variable_of_a_step_worker_refuses_a_lossy_result():
     api = f"127.0.0.1:{free_ports(1)[0]}"
     command = [sys.executable, "-m", "fusee.cli", "work", __name__, "--pool", "shop"]
-    variables = environment() | {"FUSEE_DIAGNOSTICS": "lossy-value=error"}
+    variables = environment() | {"FUSEE_DIAGNOSTICS": "lost-class=error"}
     with (
-        Engine.open(":memory:", workflows=[buy], api=api, strict=True) as engine,
+        Engine.open(":memory:", workflows=[buy], api=api) as engine,
         subprocess.Popen([*command, "--url", f"http://{api}"], env=variables) as child,
     ):
         try:
