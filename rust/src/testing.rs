@@ -100,7 +100,7 @@ pub async fn run_seeds<S>(
 ///
 /// It panics for a run that would be held or has no code, and if there is no run. It prints each run whose
 /// code now passes another input, which a deploy may do. A value whose optional field seems renamed is the
-/// diagnostic `likely-rename`, at which it panics under [`Config::strict`].
+/// diagnostic `likely-rename`, at which it panics unless [`Config::strict`] is off.
 pub async fn replay<S>(config: Config<S>, export: impl AsRef<Path>) {
     let config = config.option("dir", Field::of(&())).option("replay", export.as_ref());
     let engine = Engine::open(config).await.expect("cannot replay the export");

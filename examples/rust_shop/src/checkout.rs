@@ -61,8 +61,7 @@ mod tests {
     #[tokio::test]
     async fn a_cancelled_order_is_refunded() {
         for (id, delay_ms) in [("during-the-charge", 500), ("during-the-review", 1500)] {
-            let config =
-                Config::with_state(Payments::default()).workflow(CHECKOUT.define(checkout));
+            let config = Config::with_state(Payments::default()).workflow(CHECKOUT.define(checkout));
             testing::run(config, async |engine| {
                 engine.stub("charge", async |step, _: Payment| {
                     testing::sleep(&step, Duration::from_secs(1)).await?;

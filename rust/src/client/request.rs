@@ -73,11 +73,20 @@ pub(crate) fn error_of_answer(status: u64, body: &Json) -> Failure {
         _ if status == 413 => {
             Failure::new(kind::PAYLOAD_TOO_LARGE, format!("the request is too large: {:.300}", body.0))
         }
+        Ok(Refusal { error, .. }) if refuses_reused_id(&error) => {
+            Failure::new(kind::INPUT_DIFFERS, error.message)
+        }
         Ok(Refusal { error, cause }) if !error.r#type.is_empty() => {
             Failure::recorded(&incoming::Error { cause, ..error })
         }
         _ => foreign(&format!("status {status}"), body),
     }
+}
+
+/// The engine's refusal of a reused signal ID or update ID has no type of its own.
+fn refuses_reused_id(error: &incoming::Error) -> bool {
+    let names = |code| error.message.contains(&format!("The diagnostic {code} is an error"));
+    error.r#type == kind::VALUE && ["signal-id-reused", "update-id-reused"].into_iter().any(names)
 }
 
 /// Reports whether an engine has answered that it has no outcome yet.

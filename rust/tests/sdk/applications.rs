@@ -7,7 +7,9 @@ const CHANGED: Signal<()> = Signal::new("changed");
 
 #[tokio::test]
 async fn the_messages_name_the_line_to_write() -> Result<()> {
-    let engine = Engine::open(config().workflow(OTHER.define(async |_: Ctx, _| Ok(json!("other"))))).await?;
+    let engine =
+        Engine::open(config().strict(false).workflow(OTHER.define(async |_: Ctx, _| Ok(json!("other")))))
+            .await?;
 
     let run = start(&engine, script!(|ctx| ctx.continue_as_new(OTHER, &1).await?)).await?;
     assert_has(held_text(&run).await, &["only as its own", "ctx.child(OTHER,"]);

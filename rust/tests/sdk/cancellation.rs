@@ -325,7 +325,7 @@ async fn cancel_after_charges(client: &Client, script: Script) -> Result<Run<Val
 
 #[tokio::test]
 async fn refused_cleanup_is_logged_once_for_each_workflow() -> Result<()> {
-    let engine = Engine::open(config().strict(true)).await?;
+    let engine = Engine::open(config()).await?;
     let mut lines = Vec::new();
     for _ in 0..2 {
         let run = cancel_after_charges(&engine, refunds_in_a_batch(false)).await?;

@@ -96,7 +96,7 @@ async fn a_step_that_cannot_decode_its_accepted_input_waits_for_a_rollback() -> 
 #[tokio::test]
 async fn a_patch_is_split_only_if_two_places_get_different_answers() -> Result<()> {
     let dir = TempDir::new();
-    let open = || Engine::open(config().dir(&dir.0).strict(true));
+    let open = || Engine::open(config().dir(&dir.0));
     let old = || -> Script { script!(|ctx| (mark(ctx, "charge").await?, ctx.wait_for(POKE).await?)) };
     let engine = open().await?;
     let (split, looping) = (start(&engine, old()).await?, start(&engine, old()).await?);

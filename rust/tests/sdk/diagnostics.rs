@@ -3,7 +3,8 @@
 use crate::support::*;
 use crate::test_engine::panic_of;
 
-cases!(each_warning_reaches_the_logger_with_its_code, a_loser_that_has_failed_gives_no_warning);
+cases!(a_loser_that_has_failed_gives_no_warning);
+lenient_cases!(each_warning_reaches_the_logger_with_its_code);
 
 fn leaves_a_task() -> Script {
     script!(|ctx| {
@@ -69,7 +70,7 @@ async fn a_loser_that_has_failed_gives_no_warning(engine: &TestEngine) -> Result
 #[tokio::test]
 async fn strict_holds_a_run_until_its_code_is_relaxed() -> Result<()> {
     let dir = TempDir::new();
-    let strict = || config().dir(&dir.0).strict(true);
+    let strict = || config().dir(&dir.0);
     let engine = Engine::open(strict()).await?;
     let run = start(&engine, leaves_a_task()).await?;
     assert_has(held_text(&run).await, &["unfinished-tasks"]);
@@ -89,7 +90,7 @@ async fn strict_holds_a_run_until_its_code_is_relaxed() -> Result<()> {
 async fn a_redirected_standard_error_and_the_logger_both_get_a_warning() -> Result<()> {
     let (dir, mut command) = (TempDir::new(), fusee(&[]));
     command.stderr(std::fs::File::create(dir.path("log"))?);
-    let engine = Engine::open(config().command(command)).await?;
+    let engine = Engine::open(config().strict(false).command(command)).await?;
     let run = start(&engine, leaves_a_task()).await?;
     run.result().await?;
     engine.close().await?;
@@ -139,7 +140,7 @@ async fn a_step_that_outlives_its_engine_is_reported() -> Result<()> {
 #[tokio::test]
 async fn standard_error_gets_a_warning_once_if_no_logger_takes_it() -> Result<()> {
     if let Ok(level) = std::env::var("CHILD_LEVEL") {
-        let config = config().command(fusee(&[]));
+        let config = config().strict(false).command(fusee(&[]));
         log::set_max_level(level.parse().unwrap());
         let engine = Engine::open(config).await?;
         result_of(&engine, leaves_a_task()).await?;
@@ -215,12 +216,12 @@ async fn a_replay_test_reports_a_likely_rename() -> Result<()> {
     engine.close().await?;
     succeed(fusee(&["export", &export, "--dir", &data]));
 
-    testing::replay(config(), &export).await;
+    testing::replay(config().strict(false), &export).await;
     assert!(
         !log_lines(|line| line.contains("alias = \"amount\"") && line.ends_with("code=likely-rename"))
             .is_empty()
     );
-    let problems = panic_of(testing::replay(config().strict(true), &export)).await;
+    let problems = panic_of(testing::replay(config(), &export)).await;
     for (run, is_renamed) in runs {
         assert_eq!(problems.contains(&format!("run {}/", run.id())), is_renamed, "{problems}");
     }

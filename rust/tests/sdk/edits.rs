@@ -117,7 +117,7 @@ async fn open_build(dir: &TempDir, is_new: bool) -> Result<Engine, Failure> {
     let config = config()
         .workflow(ECHO.define(async |_, value| Ok(value)))
         .workflow(VERSIONED.define(async |ctx, ()| await_deploy(ctx).await).version(build));
-    Engine::open(config.dir(&dir.0).strict(true).setting("build", build)).await
+    Engine::open(config.dir(&dir.0).setting("build", build)).await
 }
 
 async fn outcome(run: Run<Value>) -> Result<Value> {

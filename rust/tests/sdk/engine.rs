@@ -20,7 +20,7 @@ async fn evicted_runs_and_a_closed_engine_leave_nothing_behind() -> Result<()> {
         Ok(number + ctx.wait_for(POKE).await?)
     });
     let large = LARGE.define(async |ctx, text| ctx.step("echo", async |_, text| Ok(text), &text).await);
-    let config = Config::with_state(witness.clone()).dir(":memory:").loaded_max(5);
+    let config = Config::with_state(witness.clone()).dir(":memory:").loaded_max(5).strict(false);
     let engine = Engine::open(config.workflow(chain).workflow(large)).await?;
     let runs =
         try_join_all((0..50).map(|number| engine.start(CHAIN, &new_id(), &number).into_future())).await?;

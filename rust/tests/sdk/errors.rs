@@ -2,11 +2,11 @@
 
 use crate::support::*;
 
+lenient_cases!(what_cannot_be_stored_is_not_retried);
 cases!(
     a_kind_and_its_data_survive_wrapping_and_retries,
     a_panic_is_retried_and_verdicts_steer_the_retries,
     a_timeout_drops_the_function_and_a_retry_has_its_last_heartbeat,
-    what_cannot_be_stored_is_not_retried,
     a_bad_input_or_option_fails_its_operation
 );
 

@@ -3,7 +3,7 @@
 use crate::support::*;
 use std::collections::{HashMap, HashSet};
 
-cases!(a_loss_is_logged_once_and_the_run_goes_on);
+lenient_cases!(a_loss_is_logged_once_and_the_run_goes_on);
 
 macro_rules! payloads {
     ($($item:item)+) => {$(#[derive(Clone, Debug, Serialize, Deserialize)] $item)+};
@@ -58,10 +58,6 @@ async fn loss<T: Payload>(engine: &Engine, value: T) -> String {
     text
 }
 
-fn stopping() -> Config {
-    config().diagnostic("lossy-value", Action::Error)
-}
-
 #[tokio::test]
 async fn each_kind_of_loss_is_named_with_its_field() -> Result<()> {
     payloads! {
@@ -91,7 +87,7 @@ async fn each_kind_of_loss_is_named_with_its_field() -> Result<()> {
         }
     }
     let (engine, refund, out) =
-        (&Engine::open(stopping()).await?, || Entry::Refund(5), || Transfer::Out { cents: 5 });
+        (&Engine::open(config()).await?, || Entry::Refund(5), || Transfer::Out { cents: 5 });
     let many: HashMap<_, _> = (0..20).map(|key| (key, if key == 9 { refund() } else { charge() })).collect();
 
     assert_eq!(loss(engine, Entry::Charge(5)).await, "", "it has the text of the next value");
@@ -168,7 +164,7 @@ async fn excluded_fields_and_own_encodings_are_no_loss() -> Result<()> {
     struct Cyclic(#[serde(skip)] std::sync::OnceLock<&'static Cyclic>, u8);
     let cyclic = &*Box::leak(Box::new(Cyclic::default()));
     cyclic.0.get_or_init(|| cyclic);
-    let engine = &Engine::open(stopping()).await?;
+    let engine = &Engine::open(config()).await?;
     let many: HashMap<_, _> = (0..20).map(|key| (key, ledger(Entry::Note("Refund(5), }".into())))).collect();
 
     for text in [
@@ -227,7 +223,7 @@ async fn as_an_error_a_loss_holds_its_run_wherever_it_is_stored_and_after_each_r
     ];
     let (dir, mut runs) = (TempDir::new(), Vec::new());
     let kept = |config: Config| config.dir(&dir.0).workflow(BOOK.define(async |_, _| Ok(REFUND)));
-    let engine = Engine::open(kept(stopping())).await?;
+    let engine = Engine::open(kept(config())).await?;
     for script in scripts {
         runs.push(start(&engine, script).await?);
     }
@@ -245,12 +241,12 @@ async fn as_an_error_a_loss_holds_its_run_wherever_it_is_stored_and_after_each_r
         assert_has(held_text(run).await, &["lossy-value"]);
     }
     engine.close().await?;
-    let engine = Engine::open(kept(stopping())).await?;
+    let engine = Engine::open(kept(config())).await?;
     for run in &runs {
         assert_has(held_text(&engine.get(SCRIPT, run.id())).await, &["lossy-value"]);
     }
     engine.close().await?;
-    let engine = Engine::open(kept(config().strict(true))).await?;
+    let engine = Engine::open(kept(config().diagnostic("lossy-value", Action::Warn))).await?;
     assert_eq!(engine.get(SCRIPT, runs[1].id()).result().await?, true);
     Ok(engine.close().await?)
 }
@@ -258,9 +254,8 @@ async fn as_an_error_a_loss_holds_its_run_wherever_it_is_stored_and_after_each_r
 #[tokio::test]
 async fn as_an_error_on_a_step_worker_a_loss_makes_the_result_unstorable() -> Result<()> {
     const DECIDE: RemoteStep<(), Entry> = RemoteStep::new("rust", "decide");
-    let (address, mut command) = (free_address(), fusee(&[]));
-    command.env("FUSEE_DIAGNOSTICS", "lossy-value=error");
-    let engine = Engine::open(config().strict(true).setting("api", &*address)).await?;
+    let (address, command) = (free_address(), fusee(&[]));
+    let engine = Engine::open(config().setting("api", &*address)).await?;
     let run = start(&engine, script!(|ctx| ctx.remote(DECIDE, &()).await.is_ok())).await?;
 
     let worker = StepWorker::new().url(&format!("http://{address}")).command(command);

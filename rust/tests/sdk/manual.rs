@@ -25,7 +25,7 @@ async fn charge(step: Step, cents: i64) -> Result<String> {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let config = Config::new().dir("data").strict(true).workflow(CHECKOUT.define(checkout));
+    let config = Config::new().dir("data").workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;
     let order = Order { item: "tea".into(), cents: 990 };
     let run = engine.start(CHECKOUT, "order-7", &order).request_id("first").await?;
@@ -155,8 +155,6 @@ use fusee::options::Action;
 
 fn careful(config: Config) -> Config {
     config
-        .strict(true) // Each diagnostic that can mean a wrong result is an error.
-        .diagnostic("lossy-value", Action::Error)
         .diagnostic("unfinished-tasks", Action::Warn)
         .diagnostic("unread-signals", Action::Ignore)
 }
@@ -220,7 +218,7 @@ impl fusee::ContextPropagator for Tenants {
 use fusee::testing::{self, Faults};
 
 fn config() -> Config {
-    Config::new().strict(true).workflow(CHECKOUT.define(checkout))
+    Config::new().workflow(CHECKOUT.define(checkout))
 }
 
 #[tokio::test]

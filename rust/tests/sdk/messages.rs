@@ -2,6 +2,7 @@
 
 use crate::support::*;
 
+lenient_cases!(the_sdk_warns_only_of_the_late_signals_that_the_host_cannot_see);
 cases!(
     a_signal_that_has_arrived_and_lost_goes_to_the_next_wait,
     a_race_of_buffered_signals_loses_none,
@@ -10,7 +11,6 @@ cases!(
     an_empty_signal_is_no_timeout_and_a_wrong_one_stays_unread,
     the_next_run_gets_the_signals_that_its_input_lacks,
     a_wait_that_loses_at_once_leaves_all_signals_in_their_order,
-    the_sdk_warns_only_of_the_late_signals_that_the_host_cannot_see
 );
 
 /// Sends a script some signals at its first wait, and returns its result.

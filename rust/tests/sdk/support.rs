@@ -48,7 +48,18 @@ macro_rules! cases {
     ($($case:ident),+ $(,)?) => {
         #[tokio::test]
         async fn cases() {
-            run_cases(&[$((stringify!($case), |engine| $case(engine).boxed_local())),+]).await;
+            run_cases(config(), &[$((stringify!($case), |engine| $case(engine).boxed_local())),+]).await;
+        }
+    };
+}
+
+/// Like `cases!`, for what a warning lets a run do without `strict`.
+macro_rules! lenient_cases {
+    ($($case:ident),+ $(,)?) => {
+        #[tokio::test]
+        async fn lenient_cases() {
+            let config = config().strict(false);
+            run_cases(config, &[$((stringify!($case), |engine| $case(engine).boxed_local())),+]).await;
         }
     };
 }
@@ -57,9 +68,9 @@ pub fn as_json(outcome: Result<impl Serialize>) -> Result<Value> {
     outcome.map(|value| json!(value))
 }
 
-pub async fn run_cases(cases: &[(&str, Case)]) {
+pub async fn run_cases(config: Config, cases: &[(&str, Case)]) {
     let mut left = cases.iter();
-    testing::run_seeds(config(), testing::Faults::default(), 0..cases.len() as u64, async |engine| {
+    testing::run_seeds(config, testing::Faults::default(), 0..cases.len() as u64, async |engine| {
         let (name, case) = left.next().unwrap();
         println!("case {name}");
         case(engine).await

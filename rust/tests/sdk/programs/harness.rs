@@ -4,12 +4,12 @@ use crate::support::*;
 
 const ALONE: &str = "RUNS_ALONE";
 
-/// Runs each program on an empty engine, under `strict` and with random crashes besides the program's own.
+/// Runs each program on an empty engine, with random crashes besides the program's own.
 /// It panics at a hold, as the test engine does, and at a warning.
 pub async fn run_each(config: Config, programs: &[(&str, Case)]) {
     let (faults, mut left) =
         (testing::Faults::default().crash(0.1).evict(0.2).deaths_max(3), programs.iter());
-    testing::run_seeds(config.strict(true), faults, 0..programs.len() as u64, async |engine| {
+    testing::run_seeds(config, faults, 0..programs.len() as u64, async |engine| {
         let ((name, check), earlier) = (left.next().unwrap(), warnings().len());
         println!("program {name}");
         check(engine).await?;

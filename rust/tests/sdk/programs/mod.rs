@@ -1,5 +1,5 @@
-//! Ordinary, correct programs. Each must run across crashes, under `strict`, without a hold and without a
-//! warning. Below each program is the function that drives it and checks its result.
+//! Ordinary, correct programs. Each must run across crashes, with default settings, without a hold and
+//! without a warning. Below each program is the function that drives it and checks its result.
 
 mod cleanup;
 mod harness;

@@ -1,4 +1,4 @@
-//! The recipes of the page on Temporal work under `strict`, and across a crash.
+//! The recipes of the page on Temporal work with default settings, and across a crash.
 
 use super::{DAY, HOUR, MINUTE, SECOND, printed};
 use crate::from_temporal::*;
