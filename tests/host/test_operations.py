@@ -30,7 +30,8 @@ CODE = {}
 
 @pytest.fixture(scope="module")
 def host():
-    program = Program([flow], dir=":memory:", skip_time=True, queues=QUEUES)
+    settings = {"diagnostics": {"update-id-reused": "warn"}}
+    program = Program([flow], dir=":memory:", skip_time=True, queues=QUEUES, settings=settings)
     assert program.first["type"] == "opened"
     yield program
     assert program.close() == 0

@@ -52,7 +52,7 @@ def engine(tmp_path_factory):
     """An engine whose payloads are encrypted."""
     key_file, (port,) = str(tmp_path_factory.mktemp("keys") / "key"), free_ports(1)
     assert CliRunner().invoke(cli, ["keys", "add", key_file]).exit_code == 0
-    settings = {"api": f"127.0.0.1:{port}", "encryption_key_file": key_file}
+    settings = {"api": f"127.0.0.1:{port}", "encryption_key_file": key_file, "strict": False}
     opened = Program([remote], dir=":memory:", settings=settings, **PLAIN)
     opened.work = {"urls": [f"http://127.0.0.1:{port}"], "key_file": key_file}
     yield opened

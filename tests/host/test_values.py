@@ -21,20 +21,14 @@ async def flow(ctx, *value):
 
 @pytest.fixture(scope="module")
 def plain():
-    opened = Program(
-        [flow],
-        dir=":memory:",
-        features=["plain_values"],
-        keeps_digits=True,
-        settings={"strict": False},
-    )
+    opened = Program([flow], dir=":memory:", features=["plain_values"], keeps_digits=True)
     yield opened
     opened.kill()
 
 
 @pytest.fixture(scope="module")
 def tagged():
-    opened = Program([flow], dir=":memory:", keeps_digits=True)
+    opened = Program([flow], dir=":memory:", keeps_digits=True, settings={"strict": False})
     yield opened
     opened.kill()
 

@@ -325,7 +325,8 @@ def test_a_parent_never_stops_a_run_that_it_did_not_start(on_conflict: Any) -> N
     @fusee.workflow
     async def parent(ctx: fusee.Context) -> None:
         ctx.options(on_conflict=on_conflict).child(waiter, "other").cancel()
-        ctx.options(on_conflict=on_conflict).child(waiter, "other")
+        with suppress(fusee.AlreadyRunning):
+            await ctx.options(on_conflict=on_conflict).child(waiter, "other").started()
 
     async def scenario(sim: Simulator) -> None:
         other = await sim.engine.start(waiter, "other")

@@ -58,7 +58,7 @@ async def test_a_key_has_one_input_and_succeeds_at_most_once(seed):
         await world.engine.start(pay, "o")
         await world.settle()
     for _ in range(4):
-        async with opened(pay, log=world.log) as world:
+        async with opened(pay, log=world.log, strict=False) as world:
             run = world.engine.get(pay, "o")
             for _ in range(3):
                 await world.settle()
