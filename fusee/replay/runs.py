@@ -35,6 +35,7 @@ from fusee.guards.install import install_guards
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from fusee.journal.control import read_control
+from fusee.journal.history import build_history
 from fusee.journal.input_findings import input_findings
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import USUAL_LIMITS, JournalLimits
@@ -353,8 +354,11 @@ class Replay:
             return ""
         if self._program.ending is not None:
             return ""
-        if read_control(records_of(run)).needs_slot:
+        turns = records_of(run)
+        if read_control(turns).needs_slot:
             return ""  # Its queue has ended it, and not its code.
+        if run.closed_status == Status.CANCELLED and not build_history(turns).has_turns:
+            return ""  # It has ended before its code began (CT-16).
         ended = Status(run.closed_status).name.lower()
         return (
             f"run {run.key} {ended} after operation {self._program.machine.position} of its "

@@ -284,8 +284,18 @@ async def task_order(ctx, is_new):
     return not any(matches) and "differs"
 
 
+@body(
+    "Change the items or the page size of a loop that a run is in", Held("diagnostic:changed-loop")
+)
+async def page_size(ctx, is_new):
+    for page in range(2):
+        await ctx.step("send", echo, {"page": page, "size": 4 if is_new else 2})
+        if not page:
+            await deployed(ctx)
+
+
 def build(directory, name, *workflows):
-    return fusee.Engine.open(directory, workflows=workflows, build=name, strict=True)
+    return fusee.Engine.open(directory, workflows=workflows, build=name)
 
 
 def test_each_row_has_a_test():

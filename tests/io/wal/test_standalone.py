@@ -89,7 +89,7 @@ def test_the_bytes_on_disk_are_pinned():
     opened.seal()
     digests = {name: hash128(data).hex() for name, data in opened.device.content.items()}
     assert digests == {
-        "superblock": "d77eeee03cf7625d2e2739f48b4554f7",  # Format 8; tests/compat has the others.
+        "superblock": "6f4874e726cb50805eb044fcc01543a0",  # Format 9; tests/compat has the others.
         segment_name(1): "475f37072243d13a68d336142b0be7fd",
         segment_name(2): "23d68a75aa41a1b77ace0e70c568489f",
     }, "every directory in the world is written so; add a format instead"
