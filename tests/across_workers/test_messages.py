@@ -56,7 +56,7 @@ async def feeder(ctx: Context, target: str) -> None:
 
 @fusee.workflow
 async def family(ctx: Context, doubled: str, fed: str, cancelled: str, left: str) -> list[Any]:
-    ctx.child(collector, left, [], False)
+    ctx.options(close_policy="terminate").child(collector, left, [], False)
     child = ctx.child(collector, fed, [], True)
     await asyncio.gather(*(child.signal(item, n) for n in (1, 2, 3, -1)))
     await ctx.external(cancelled).cancel()

@@ -40,7 +40,7 @@ async def guarded(ctx: Context) -> list[str]:
 @workflow
 async def parent(ctx: Context) -> list[list[str]]:
     early, late = ctx.child(guarded, "child-early"), ctx.child(guarded, "child-late")
-    ctx.child(guarded, "child-left")
+    ctx.options(close_policy="terminate").child(guarded, "child-left")
     await early.signal(app.go, "from the parent")
     return [await early, await late]
 

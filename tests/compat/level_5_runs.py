@@ -324,7 +324,8 @@ async def check_runs_finish(engine, said):
     assert await finish(cart, "cart") == [1, 0, 2, 3]
 
     assert not await engine.get(chain, "chain").signal(app.go, "one", signal_id="used")
-    assert await engine.get(chain, "chain").signal("other", "one", signal_id="used")
+    with pytest.raises(ValueError, match="signal-id-reused"):
+        await engine.get(chain, "chain").signal("other", "one", signal_id="used")
     assert await finish(chain, "chain", "end") == ["one"]
 
     info = await engine.get(background, "background").describe()

@@ -79,7 +79,7 @@ async def connected(files, *, age_days=0, other_address=None):
     own = WorkerConfig(name="w1", certificates=files.path / "worker")
     async with Server.open(data, config=config, lease=600, **settings) as server:
         url = ",".join(filter(None, (server.tcp_url, other_address)))
-        async with Engine.open(url, workflows=[double], worker=own) as worker:
+        async with Engine.open(url, workflows=[double], worker=own, deploy_check=False) as worker:
             (session,) = await until(lambda: list(server.coordinator.reign.leases.workers.values()))
             yield server, Surfaces(server.engine, port, "--dir", data)
             assert await worker.run(double, "run", 2) == 4

@@ -80,7 +80,7 @@ async def obeys(ctx: Context) -> str:
 
 
 def open_engine(*interceptors, path=":memory:", workflows=(pay, obeys)):
-    return Engine.open(path, workflows=workflows, interceptors=interceptors)
+    return Engine.open(path, workflows=workflows, interceptors=interceptors, deploy_check=False)
 
 
 @pytest.mark.parametrize("is_async", [True, False])

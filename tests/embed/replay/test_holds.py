@@ -3,6 +3,7 @@
 import asyncio
 import re
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import replace
 from typing import ClassVar, get_args
 
 import msgspec
@@ -62,7 +63,7 @@ class Scene:
     """One run, whose code a test can break, and the engines that own it one after another."""
 
     def __init__(self, stack, mode, keys, config):
-        self.config = config
+        self.config = replace(config, deploy_check=False)  # The faulty code must get its runs.
         self.mode, self.keys, self.fault = mode, keys, None
         self.engine = self.server = None
         self.loop = asyncio.get_running_loop()
