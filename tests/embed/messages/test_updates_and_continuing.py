@@ -51,7 +51,7 @@ async def counter(ctx: Context, total: int, per_run: int) -> int:
 )
 @in_loop
 async def test_continue_as_new_in_a_handler_fails_only_that_update(returns, caplog):
-    async with opened(counter) as world:
+    async with opened(counter, strict=False) as world:
         run = await world.engine.start(counter, "c", 5, 0)
 
         with pytest.raises(UpdateFailed, match="update handler cannot call") as raised:
