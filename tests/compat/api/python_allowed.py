@@ -6,8 +6,13 @@ _CHOSEN_BY_EXPRESSION = (
     "None stands for that default, except in an expression for all 24 hours. The changelog of 0.3.0"
     " lists the expressions whose times have changed."
 )
+_CHANGED_DEFAULT = "The default has changed on purpose, and the changelog has the upgrade step."
 
 ALLOWED = {
+    "EngineConfig.__init__(deploy_check=False) has become None": _CHANGED_DEFAULT,
+    "EngineConfig.__init__(strict=False) has become None": _CHANGED_DEFAULT,
+    "Replayer.__init__(strict=False) has become None": _CHANGED_DEFAULT,
+    "Simulator.__init__(strict=False) has become True": _CHANGED_DEFAULT,
     "Engine.life: Public object was removed": _NEVER_OFFERED,
     "Op.yielded: Public object was removed": _NEVER_OFFERED,
     "Engine.open(async_steps=ASYNC_STEPS_MAX) has become UNSET": _FROM_CONFIGURATION,
