@@ -17,7 +17,7 @@ def play(play: ProgressHarness) -> None:
             Fault("slow-disk", 0, 500, delay_s=0.55),
             Fault("hang", delay_s=0.08),
             Fault("slow-cpu", -1, 10_000, delay_s=0.18),
-            Fault("cut-primary", -1, direction="out", delay_s=0.38),
+            Fault("cut-primary", -1, direction="out", delay_s=0.3),
             has_workers=True,
             read_us=15_000,
             format_level=level,

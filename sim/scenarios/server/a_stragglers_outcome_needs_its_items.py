@@ -16,7 +16,7 @@ def play(play: StreamServerHarness) -> None:
         await play.until(group.is_balanced, "the shards do not settle")
         shard = min(old.shards)
         name = next(one for n in count() if shard_of(one := f"a-{n}", SHARD_COUNT) == shard)
-        await play.start(name, play.step(writes=[[0]], pause_s=0.2))
+        await play.start(name, play.step(writes=[[0]], pause_s=0.15))
         new.begin()
         await play.until(lambda: shard in new.shards, "the shard does not move")
 
