@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def play(play: StreamServerHarness) -> None:
     async def read_during_reset(run: Run[None]) -> None:
         await run.result()
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(0.3)  # The next append must be that of the reset.
         core = play.group.primary.engine.runtime.core
         before = core.log.appended
         reset = asyncio.ensure_future(run.reset(to=1, repeat_effects=True))
