@@ -87,8 +87,8 @@ def origin_of(frame: FrameType) -> Origin:
     if path.startswith("<"):
         if is_generated_constructor(frame):
             return "proxy"
-        path = frame.f_globals.get("__file__")
-    return _origin(module_of(frame), path if type(path) is str else "")
+        path = file if type(file := frame.f_globals.get("__file__")) is str else ""
+    return _origin(module_of(frame), path)
 
 
 @lru_cache(maxsize=_MODULES_MAX)

@@ -152,8 +152,6 @@ def _models_in(values: Iterable[object], skipped: set[int]) -> Iterator[Any]:
 
 def _parts_of(value: Any) -> Iterable[object]:
     kind = class_of(value)
-    if kind is dict:
-        return value.values()
-    if kind in _CONTAINERS:
-        return value
+    if kind is dict or kind in _CONTAINERS:
+        return list(value.values() if kind is dict else value)
     return value.__dict__.values() if _is_model(kind) else ()

@@ -36,7 +36,7 @@ _EVENTS = {
 
 def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
     if event == "socket.connect":
-        return args[0].type == SOCK_DGRAM  # That sends nothing. Clients of statsd do it.
+        return bool(args[0].type == SOCK_DGRAM)  # That sends nothing. Clients of statsd do it.
     if event not in ("open", "sqlite3.connect"):
         return False
     is_read = event == "open" and not args[2] & _WRITES

@@ -40,4 +40,4 @@ def test_below_the_temporary_directory_it_is_only_a_warning(place, monkeypatch, 
 
 def test_the_user_can_accept_the_risk(place):
     with Engine.open(place, workflows=[], diagnostics={"volatile-directory": "warn"}):
-        pass
+        assert (place / "superblock").exists()

@@ -27,7 +27,7 @@ def test_the_refusal_names_the_variable_and_what_to_write(variable, tmp_path):
 
 def test_a_program_that_makes_its_own_choice_is_not_refused(variable, tmp_path):
     Engine.open(tmp_path, workflows=[], **VARIABLES[variable][1])
-    Engine.open(tmp_path, workflows=[], config=EngineConfig())
+    assert Engine.open(tmp_path, workflows=[], config=EngineConfig()).config.backup is None
     Engine.open(":memory:", workflows=[])
 
 
@@ -43,7 +43,7 @@ def test_a_server_needs_no_key_and_an_empty_variable_is_unset(monkeypatch):
     monkeypatch.setenv("FUSEE_ENCRYPTION_KEY_FILE", "keys")
     monkeypatch.setenv("FUSEE_BACKUP_URL", " ")
 
-    resolve_config(None, None, dir="data")
+    assert resolve_config(None, None, dir="data")[0].encryption_key_file is None
 
 
 def test_the_file_that_a_variable_names_counts_too(tmp_path, monkeypatch):
