@@ -79,7 +79,7 @@ class Workflow(Generic[P, R_co]):
         self.__doc__ = fn.__doc__
         self.__module__ = fn.__module__
         self.__wrapped__ = fn
-        workflow_modules.add(fn.__module__)
+        workflow_modules.add(str(fn.__module__))  # Code from `exec` may have None.
 
     @cached_property
     def signature(self) -> CallSignature:

@@ -25,6 +25,7 @@ import pydantic
 import pytest
 import tenacity
 
+import fusee
 from fusee import Context, Engine, workflow
 from tests.guards.acting import accept, flow_of, outcome_of, settled
 
@@ -331,3 +332,14 @@ def test_no_function_is_replaced():
 
     assert time.time is wall
     assert {type(one) for one in (time.time, os.urandom, dt.datetime.now)} == {type(len)}
+
+
+def test_a_workflow_without_a_module_keeps_no_engine_from_opening():
+    async def nameless(ctx):
+        return 1
+
+    nameless.__module__ = None
+    flow = fusee.workflow(nameless)
+
+    with fusee.Engine.open(":memory:", workflows=[flow]) as engine:
+        assert engine.sync.run(flow, "a") == 1
