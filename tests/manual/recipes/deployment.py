@@ -96,8 +96,8 @@ class Deployment:
         lines = path.read_text().split("\n")[:-1] if path.exists() else []
         return [call for call in map(json.loads, lines) if call["step"] == step]
 
-    def start_run(self, workflow, id, /, **input):
-        body = {"id": id, "workflow": workflow, "input": input}
+    def start_run(self, workflow, id, reuse=None, /, **input):
+        body = {"id": id, "workflow": workflow, "input": input, "reuse": reuse}
         reply = self.http.post("/runs", json=body)
         assert reply.is_success, reply.text
 

@@ -98,7 +98,7 @@ def test_the_file_of_a_terminated_run_stays_until_a_later_run_of_its_id_ends(sho
     shop.start_run("report", f"{ID}/1")
     shop.end_of(f"{ID}/1")
     left = shop.files()
-    shop.start_run("report", ID)
+    shop.start_run("report", ID, "allow_failed_only")
 
     assert (left, shop.end_of(ID)["status"], shop.files()) == ([8_000_000], "completed", [])
 
