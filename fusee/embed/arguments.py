@@ -58,7 +58,7 @@ def resolve_config(
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
         _refuse_other_url(config)
-        return config, _checked_cluster(config, cluster)
+        return _for_replica(config, cluster), _checked_cluster(config, cluster)
     # Imported here: an engine that is given a directory has no use for a TOML parser.
     from fusee.runtime.config_loader import load_config
 
@@ -69,7 +69,14 @@ def resolve_config(
     if is_server_url(config):
         return _for_worker(config, cluster, given), None
     _refuse_other_url(config)
-    return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
+    chosen = _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
+    return _for_replica(config, cluster), chosen
+
+
+def _for_replica(config: EngineConfig, cluster: Cluster | None) -> EngineConfig:
+    """Apply the default of `deploy_check` to a replica whose group the settings do not show."""
+    is_default = cluster is not None and config.deploy_check is None
+    return replace(config, deploy_check=True) if is_default else config
 
 
 def with_build_variable(config: EngineConfig) -> EngineConfig:
