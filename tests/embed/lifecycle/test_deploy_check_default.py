@@ -9,9 +9,10 @@ from fusee.runtime.config import checks_deploys
 @pytest.mark.parametrize(("given", "is_on"), [({}, True), ({"deploy_check": False}, False)])
 def test_a_replica_checks_unless_the_setting_says_otherwise(tmp_path, given, is_on):
     cluster = Cluster("a", {"a": "127.0.0.1:7001"})
+    engine = Engine.open(tmp_path, workflows=[], cluster=cluster, **given)
 
-    assert checks_deploys(Engine.open(tmp_path, cluster=cluster, **given).config) is is_on
+    assert checks_deploys(engine.config) is is_on
 
 
 def test_a_standalone_engine_does_not_check(tmp_path):
-    assert not checks_deploys(Engine.open(tmp_path).config)
+    assert not checks_deploys(Engine.open(tmp_path, workflows=[]).config)
