@@ -62,6 +62,12 @@ def served(tmp_path_factory):
         yield it
 
 
+@pytest.fixture
+def lenient(tmp_path):
+    with serve(tmp_path, strict=False) as it:
+        yield it
+
+
 def text_of(page, element_id=None):
     """Return what a reader sees of a page, or of its part that begins at an ID."""
     if element_id:
@@ -174,7 +180,7 @@ def test_a_row_of_the_timeline_leads_to_a_reset_and_a_fork(served):
 
 
 def test_an_older_signal_of_the_wrong_type_is_explained_after_a_restart(tmp_path):
-    with serve(tmp_path) as served:
+    with serve(tmp_path, strict=False) as served:
         served.waiting("parked")
         served.api.post("/runs/parked/signals/paid", "yes")
         served.api.post("/runs/parked/signals/payed", True)
@@ -245,7 +251,8 @@ def test_the_run_of_a_schedule_takes_no_action(served, action):
     ("name", "value", "problem"),
     [("paid", "yes", "cannot read the value of signal 'paid' ("), ("payed", True, "not waiting")],
 )
-def test_a_wrong_signal_is_accepted_with_a_warning(served, name, value, problem):
+def test_a_wrong_signal_is_accepted_with_a_warning(lenient, name, value, problem):
+    served = lenient
     run = served.waiting(name)
 
     reply = served.api.post(f"/runs/{name}/signals/{name}", value)
@@ -260,8 +267,20 @@ def test_a_wrong_signal_is_accepted_with_a_warning(served, name, value, problem)
     assert served.api.post(f"/runs/{name}/signals/paid", True).json == {"input_differs": False}
 
 
-def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, own_log):
-    with serve(tmp_path, key=KEY) as it:
+def test_a_waiting_run_refuses_a_value_that_it_cannot_read(served):
+    run = served.waiting("refusing")
+
+    reply = served.api.post("/runs/refusing/signals/paid", "yes")
+    sent = served.ui.form(id="refusing", do="signal")(name="paid", value='"yes"')
+
+    assert reply.error == (422, "PayloadMismatch")
+    assert "cannot decode the signal 'paid'" in text_of(sent.data.decode())
+    assert run.describe().unread_signals == {}
+
+
+@pytest.mark.parametrize("strict", [True, False])
+def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, own_log, strict):
+    with serve(tmp_path, key=KEY, strict=strict) as it:
         failed = it.engine.start(incident.plain, "failed")
         retrying = it.engine.start(incident.retrying, "retrying", None, "secret")
         it.waiting("waiting")
@@ -269,16 +288,17 @@ def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, ow
             lambda: failed.describe().error and len(retrying.describe().failed_attempts) >= 3
         )
 
-        warning = it.api.post("/runs/waiting/signals/paid", {"secret": 1}).json["warning"]
+        answer = it.api.post("/runs/waiting/signals/paid", {"secret": 1}).json
+        warning = answer["error"]["message"] if strict else answer["warning"]
         names = ("failed", "retrying", "waiting")
         shown = [it.page(name, **more) for name in names for more in ({}, {"operation": 1})]
         shown += [it.api.get(f"/runs/{name}").data.decode() for name in names]
         shown += [it.show(name, "--journal", "-o", "json") for name in names]
         assert "parse_row" in str(failed.describe().failure)
 
-    assert "cannot read the value of signal 'paid', which" in warning
+    assert re.search("cannot (read the value of|decode the) signal 'paid'", warning)
     assert "keeps failing" in own_log.text
-    for text in (*shown, own_log.text):
+    for text in (*shown, warning, own_log.text):
         assert not re.search("parse_row|KeyError|ConnectionError|secret|Expected", text)
 
 

@@ -204,10 +204,15 @@ def _oldest_that_fits(
     signals.set_aside(name, set(refusals))
     reason = next(iter(refusals.values()))
     signals.reasons[signal.number] = reason[:UNFIT_REASON_CHARS_MAX]
-    why = "its value is encrypted" if core.encryption.encrypts else reason
+    why = _shown(core, reason)
     text = f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
     core.diagnose("unreadable-signal", text, run, subject=signal.number)
     return None
+
+
+def _shown(core: Core, reason: str) -> str:
+    """Return why a value does not fit, unless that may quote data which is encrypted."""
+    return "its value is encrypted" if core.encryption.encrypts else reason
 
 
 def _decode(
@@ -239,7 +244,8 @@ def check_readable(core: Core, run: RunState, signals: Signals, signal: SignalRe
     elif refusals and core.policy.stops("unreadable-signal", is_strict=True):
         text = f"{run.key} cannot decode the signal {signal.name!r}, so it was not sent"
         core.say([Finding("unreadable-signal", text, signal.name, run.key, is_strict=True)])
-        finding = Finding("unreadable-signal", f"{text}: {next(iter(refusals.values()))}")
+        why = _shown(core, next(iter(refusals.values())))
+        finding = Finding("unreadable-signal", f"{text}: {why}")
         raise CommandRefusal(PayloadMismatch(stop_text(finding)), run.last_ticket)
 
 
