@@ -130,9 +130,14 @@ def print_builds(processes: Sequence[tuple[str, str | None]]) -> None:
 
 def deploy_notes(checked: Sequence[tuple[str, DeployVerdict | None]]) -> list[str]:
     """Say how the first of these processes have passed their deploy checks. Others are problems."""
-    shown = DeployState.PASSED, DeployState.ACCEPTED
-    lines = [f"{name} {one.outcome}" for name, one in checked if one and one.state in shown]
+    lines = [f"{name} {one.outcome}" for name, one in checked if one and _is_notable(one)]
     return [visible(line) for line in lines[:MEMBERS_MAX]]
+
+
+def _is_notable(verdict: DeployVerdict) -> bool:
+    if verdict.state is DeployState.PASSED:
+        return verdict.open_runs > 0 or verdict.has_skipped_inputs
+    return verdict.state is DeployState.ACCEPTED
 
 
 def print_problems(
