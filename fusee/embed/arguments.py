@@ -56,9 +56,10 @@ def resolve_config(
             is_chosen = {KEY: not lacks_key, BACKUP: BACKUP in given, CLUSTER: cluster is not None}
             refuse_ignored_variables(config.dir, [name for name in is_chosen if is_chosen[name]])
         if is_server_url(config):
-            return _for_worker(config, cluster, given), None
+            return _checking_deploys(_for_worker(config, cluster, given)), None
         _refuse_other_url(config)
-        return _for_replica(config, cluster), _checked_cluster(config, cluster)
+        chosen = _checked_cluster(config, cluster)
+        return (config, None) if chosen is None else (_checking_deploys(config), chosen)
     # Imported here: an engine that is given a directory has no use for a TOML parser.
     from fusee.runtime.config_loader import load_config
 
@@ -67,16 +68,15 @@ def resolve_config(
     check_config(config)
     loaded.report(config)
     if is_server_url(config):
-        return _for_worker(config, cluster, given), None
+        return _checking_deploys(_for_worker(config, cluster, given)), None
     _refuse_other_url(config)
     chosen = _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
-    return _for_replica(config, cluster), chosen
+    return (config, None) if chosen is None else (_checking_deploys(config), chosen)
 
 
-def _for_replica(config: EngineConfig, cluster: Cluster | None) -> EngineConfig:
-    """Apply the default of `deploy_check` to a replica whose group the settings do not show."""
-    is_default = cluster is not None and config.deploy_check is None
-    return replace(config, deploy_check=True) if is_default else config
+def _checking_deploys(config: EngineConfig) -> EngineConfig:
+    """Apply the default of a replica or a worker. Alone, an engine opens and holds the runs."""
+    return replace(config, deploy_check=True) if config.deploy_check is None else config
 
 
 def with_build_variable(config: EngineConfig) -> EngineConfig:

@@ -463,13 +463,6 @@ class EngineConfig(_Table):
 _INPUT_CHECKS = "moved-input", "reordered-calls", "renamed-parameter"
 
 
-def checks_deploys(config: EngineConfig) -> bool:
-    """Return whether an engine makes the deploy check. Alone, it opens and holds the runs."""
-    if config.deploy_check is None:
-        return config.cluster is not None or parse_server_url(os.fspath(config.dir)) is not None
-    return config.deploy_check
-
-
 def policy_of(config: EngineConfig) -> Policy:
     """Return what the settings make of each diagnostic."""
     # Without `check_inputs`, the user has asked for warnings about these instead of holds.

@@ -40,7 +40,7 @@ from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
-from fusee.runtime.config import MEMORY, checks_deploys, policy_of
+from fusee.runtime.config import MEMORY, policy_of
 from fusee.runtime.engine_block import EngineBlock
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
@@ -144,7 +144,7 @@ class Runtime:
         """When the certificate of the web port expires, if the engine serves HTTPS."""
         self.deploy_check: DeployCheck | None = None
         self._deploy_files: DeployFiles | None = None
-        if checks_deploys(config) and not registry.is_empty:
+        if config.deploy_check and not registry.is_empty:
             from fusee.runtime.deploy_check.setup import create_check  # Few engines need it.
 
             self.deploy_check = create_check(config, registry, environment, cipher)

@@ -14,7 +14,7 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
 from fusee.base.limits import CHILD_DEPTH_MAX
 from fusee.base.replica_settings import LISTEN, MODE, NOT_SET, ReplicaSettings
-from fusee.runtime.config import BACKUP, SETTINGS, checks_deploys
+from fusee.runtime.config import BACKUP, SETTINGS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -127,7 +127,7 @@ def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None)
         wants_encryption=cipher is not None and not config.defer_encryption,
         code=hash128(repr(sorted(registry.code)).encode()).hex(),
         build=config.build,
-        checks_deploy=checks_deploys(config) and not registry.is_empty,
+        checks_deploy=bool(config.deploy_check) and not registry.is_empty,
     )
 
 

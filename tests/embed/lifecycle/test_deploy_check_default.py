@@ -3,7 +3,6 @@
 import pytest
 
 from fusee import Cluster, Engine
-from fusee.runtime.config import checks_deploys
 
 
 @pytest.mark.parametrize(("given", "is_on"), [({}, True), ({"deploy_check": False}, False)])
@@ -11,8 +10,8 @@ def test_a_replica_checks_unless_the_setting_says_otherwise(tmp_path, given, is_
     cluster = Cluster("a", {"a": "127.0.0.1:7001"})
     engine = Engine.open(tmp_path, workflows=[], cluster=cluster, **given)
 
-    assert checks_deploys(engine.config) is is_on
+    assert engine.config.deploy_check is is_on
 
 
 def test_a_standalone_engine_does_not_check(tmp_path):
-    assert not checks_deploys(Engine.open(tmp_path, workflows=[]).config)
+    assert not Engine.open(tmp_path, workflows=[]).config.deploy_check
