@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.engine.commands.reuse import SEARCHED_RECORDS_MAX
-from fusee.engine.runs.run_state import encoded_turns
+from fusee.engine.runs.run_state import oldest_records
 from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.kinds import BuildChanged
 
@@ -35,9 +35,8 @@ def difference_in(
 
 
 def _began_under_another_build(core: Core, run: RunState | FinishedRun) -> bool:
-    records = (record for turn in encoded_turns(run) for record in run.codec.decode(run.head, turn))
     with suppress(msgspec.MsgspecError, UnicodeDecodeError):
-        for record in islice(records, SEARCHED_RECORDS_MAX):
+        for record in islice(oldest_records(run), SEARCHED_RECORDS_MAX):
             if isinstance(record, BuildChanged):
                 return record.build != core.build
     return False

@@ -14,7 +14,7 @@ from fusee.base.errors import AlreadyFinished
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
-from fusee.engine.runs.run_state import encoded_turns
+from fusee.engine.runs.run_state import oldest_records
 from fusee.journal.texts import operation_text
 from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Scheduled, Status
 
@@ -87,7 +87,7 @@ def _option(reuse: Reuse) -> str:
 
 def _effects_of(run: RunState | FinishedRun) -> str:
     """Return why a run may have had effects, as words to follow its status; "" if it had none."""
-    records = (record for turn in encoded_turns(run) for record in run.codec.decode(run.head, turn))
+    records = oldest_records(run)
     try:
         for record in islice(records, SEARCHED_RECORDS_MAX):
             if isinstance(record, Scheduled) and _has_effects(record):

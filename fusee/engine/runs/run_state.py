@@ -578,6 +578,12 @@ def encoded_turns(run: RunState | FinishedRun) -> Sequence[bytes | memoryview]:
     return run.groups if isinstance(run, RunState) else split_journal(run.journal)
 
 
+def oldest_records(run: RunState | FinishedRun) -> Iterator[AnyRecord]:
+    """Yield the records of `records_of` from the first one on, and decode only those turns."""
+    for turn in encoded_turns(run):
+        yield from run.codec.decode(run.head, turn)
+
+
 def newest_records(run: RunState | FinishedRun) -> Iterator[AnyRecord]:
     """Yield the records of `records_of` from the last one back, and decode only those turns."""
     for turn in reversed(encoded_turns(run)):
