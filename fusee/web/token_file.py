@@ -199,8 +199,8 @@ def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
     if _HAS_FIELDS.search(token):
         LOGGER.diagnose_or_refuse(
             "doubtful-token",
-            "%s: this whole line is a token with every role; if it is meant to give a name or"
-            " roles, move it below a line %s",
+            "%s: this whole line counts as one token with every role; if it is meant to give a name"
+            " or roles, move it below a line %s",
             origin,
             _NAMED,
             subject=(origin, token),

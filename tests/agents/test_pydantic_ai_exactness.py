@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from functools import cached_property
-from itertools import count
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -129,7 +128,7 @@ def test_only_the_order_within_sets_is_ignored_at_any_depth(value, recorded, mis
 
 @in_loop
 async def test_a_step_whose_recorded_deps_cannot_be_rebuilt_is_refused_if_strict(caplog):
-    starts, calls, log = count(), [], []
+    key, calls, log = 0, [], []
 
     async def act(ctx: RunContext) -> None:
         calls.append(ctx.deps)
@@ -138,10 +137,11 @@ async def test_a_step_whose_recorded_deps_cannot_be_rebuilt_is_refused_if_strict
     agent = durable(scripted(ACT), tools=[act], options={"strict_context": True})
 
     async def converse(ctx):
-        await agent.run("go", deps={next(starts): Decimal(1)})
+        await agent.run("go", deps={key: Decimal(1)})
 
     async with opened(chat := workflow_of(converse)) as world:
         await world.finish(world.engine.run(chat, "chat"))
+    key = 1
     async with opened(workflow_of(converse), log=log) as later:
         with pytest.raises(fusee.WorkflowFailed, match=r"another value for ctx\.deps"):
             await later.finish(later.engine.get("chat", "chat").result())

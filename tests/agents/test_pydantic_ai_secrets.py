@@ -70,7 +70,7 @@ def nested(user, key):
 @pytest.mark.parametrize("make", [nested, Private, Marked, Validated, Packed, Ordinary])
 @in_loop
 async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(make, caplog):
-    seen, starts = [], count()
+    seen, number = [], 0
 
     async def act(ctx: RunContext) -> None:
         account = ctx.deps["_accounts"][0] if make is nested else ctx.deps
@@ -79,7 +79,6 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
     agent = durable(scripted([("act", {})]), tools=[act])
 
     async def converse(ctx):
-        number = next(starts)
         await agent.run("go", deps=make(f"user-{number}", f"canary-{number}"))
 
     async with started(converse) as (world, run):
@@ -90,6 +89,7 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
         for _, record in records_in(world.log[:size])
         if isinstance(record, Scheduled) and record.name == "helper.tool.act"
     )
+    number = 1
     async with opened(workflow_of(converse), log=world.log[:kept], strict=False) as later:
         await later.finish(later.engine.get("chat", "chat").result())
 

@@ -198,7 +198,7 @@ def test_other_threads_are_not_watched() -> None:
 
 
 def test_workflow_code_may_measure_a_duration() -> None:
-    Simulator([itself]).run(asking(itself, "time.perf_counter()"))
+    assert float(Simulator([itself]).run(asking(itself, "time.perf_counter()"))) > 0
 
 
 @pytest.mark.parametrize("what", ["time.time()", "datetime.now()"])

@@ -85,7 +85,7 @@ def test_a_request_with_the_same_key_takes_effect_once(api):
     for _ in range(2):
         assert api.post("/runs/once/updates/add", TEA, Idempotency_Key="a").json == {"result": 2}
     assert api.post("/runs/once/signals/s", 1, Idempotency_Key="b").json["input_differs"] is False
-    assert api.post("/runs/once/signals/s", 2, Idempotency_Key="b").json["input_differs"] is True
+    assert api.post("/runs/once/signals/s", 2, Idempotency_Key="b").error == (400, "ValueError")
     assert api.get("/runs/once").json["unread_signals"] == {"s": 1}
 
 

@@ -42,9 +42,9 @@ async def till(ctx: Context, given: Decimal = Decimal(0), source: str = "signal"
 
 
 @asynccontextmanager
-async def api():
+async def api(**settings):
     async with (
-        Engine.open(":memory:", workflows=[till]) as engine,
+        Engine.open(":memory:", workflows=[till], **settings) as engine,
         httpx.AsyncClient(
             transport=httpx.ASGITransport(engine.api),
             base_url="http://127.0.0.1/api/v1",
@@ -137,7 +137,7 @@ async def test_a_completion_keeps_its_digits_and_may_be_repeated_without_them():
 
 @in_loop
 async def test_a_signal_that_is_repeated_without_its_digits_is_the_same():
-    async with api() as call:
+    async with api(diagnostics={"signal-id-reused": "ignore"}) as call:
         await call(*start('"delay": "1d"'))
 
         answers = [

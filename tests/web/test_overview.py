@@ -145,7 +145,8 @@ async def test_the_recent_diagnostics_link_to_some_of_their_runs(tmp_path, has_s
         if has_server:
             server = Server.open(":memory:", socket=tmp_path / "s", lease=2)
             place = (await stack.enter_async_context(server)).url
-        engine = await stack.enter_async_context(Engine.open(place, workflows=[forgetful]))
+        opening = Engine.open(place, workflows=[forgetful], strict=False)
+        engine = await stack.enter_async_context(opening)
         for name in ("a", "b", "c", "<d/1>"):
             await engine.run(forgetful, name)
 

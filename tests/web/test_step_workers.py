@@ -338,14 +338,11 @@ def test_a_step_worker_that_refuses_an_accepted_input_holds_the_run_until_a_retr
     assert (info.held, "Price" in info.held_text) == ("diagnostic:unreadable-input", not keys)
 
 
-def test_the_engine_warns_once_if_two_modules_have_a_step_of_one_name(caplog):
+def test_a_run_is_held_if_two_modules_have_a_step_of_one_name():
     with served() as (engine, client), working(client.port, steps=[spec_of(moved_archive())]):
-        for number, module in enumerate(["images", "images", "videos", "images", "videos"]):
-            engine.run(archiving, str(number), module)
-
-    assert caplog.text.count("both have a step 'archive'") == 1
-    assert "[ambiguous-remote-step]" in caplog.text
-    assert "modules images and videos" in caplog.text
+        engine.run(archiving, "a", "images")
+        with pytest.raises(fusee.RunHeld, match="images and videos both have a step 'archive'"):
+            engine.run(archiving, "b", "videos")
 
 
 def test_a_cancellation_reaches_an_async_function_without_waiting_for_a_poll():
@@ -432,8 +429,8 @@ def test_details_do_not_overtake_a_write_that_never_arrives(monkeypatch):
             assert (run.result(), set(beats)) == (0, {b"0"})
 
 
-def test_a_value_that_the_api_refuses_fails_the_step():
-    refusal = pytest.raises(fusee.WorkflowFailed, match="nested more than")
+def test_a_value_that_the_api_refuses_holds_the_run():
+    refusal = pytest.raises(fusee.RunHeld, match="nested more than")
     with served() as (engine, client), working(client.port), refusal:
         engine.start(nesting, "a").result()
 
@@ -551,10 +548,7 @@ def test_a_step_worker_without_the_key_needs_a_process_that_may_decrypt():
 def test_an_encrypted_result_may_have_3_mib():
     with served(key=KEY) as (engine, client), working(client.port, keys=[KEY]):
         assert len(engine.run(filling, "a", 3 * 2**20 - 2, {})) == 3 * 2**20 - 2
-        with pytest.raises(
-            fusee.WorkflowFailed,
-            match=r"PayloadTooLarge: step .* has run, .*: the encrypted result",
-        ):
+        with pytest.raises(fusee.RunHeld, match=r"step 'fill' has run, .*: PayloadTooLarge"):
             engine.run(filling, "b", 3 * 2**20, {})
 
 

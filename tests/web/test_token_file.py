@@ -67,26 +67,30 @@ def test_a_line_that_is_no_token_is_refused(tmp_path, text, message):
 
 
 @pytest.mark.parametrize(
-    ("line", "is_reported"),
-    [
-        (f"{TOKEN}name=", False),
-        (f"//{TOKEN}A=", False),
-        (f"//{TOKEN}AB # the nightly job", False),
-        (f"[{TOKEN}]", False),
-        (f"name={TOKEN}", True),
-        (f"{TOKEN} roles=read", True),
-        ("my name = a long phrase", True),
-        (f"name=anna roles=read token={TOKEN}", True),
-    ],
+    "line", [f"{TOKEN}name=", f"//{TOKEN}A=", f"//{TOKEN}AB # the nightly job", f"[{TOKEN}]"]
 )
-def test_a_line_of_an_earlier_release_keeps_every_role(tmp_path, caplog, line, is_reported):
+def test_a_line_of_an_earlier_release_keeps_every_role(tmp_path, caplog, line):
     (tmp_path / "tokens").write_text(line)
 
     file = TokenFile(tmp_path / "tokens")
 
     assert file.find(line.encode()).roles == ALL_ROLES
     assert file.find(TOKEN.encode()) is None
-    assert ("move it below a line [named]" in caplog.text) == is_reported
+    assert "[named]" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"name={TOKEN}",
+        f"{TOKEN} roles=read",
+        "my name = a long phrase",
+        f"name=anna roles=read token={TOKEN}",
+    ],
+)
+def test_a_plain_line_that_looks_like_a_named_token_is_refused(tmp_path, line):
+    with pytest.raises(ConfigError, match=r"line 1: .* move it below a line \[named\]"):
+        tokens_of(tmp_path, line)
 
 
 @pytest.mark.parametrize(

@@ -27,6 +27,7 @@ OPTIONS = {
     "noEmit": True,
     "paths": {
         "fusee": ["./typescript/dist/index.d.ts"],
+        "fusee/ai": ["./typescript/dist/ai.d.ts"],
         "fusee/testing": ["./typescript/dist/testing.d.ts"],
         "fastify": [str(ROOT / "examples/typescript_shop/node_modules/fastify/fastify.d.ts")],
     },

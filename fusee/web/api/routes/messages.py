@@ -61,8 +61,8 @@ class AcceptedResponse(msgspec.Struct, frozen=True, omit_defaults=True):
 async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
     """Send a signal to a run. The body is its value.
 
-    A signal that the run does not wait for, or whose value it cannot read, is accepted all the
-    same. The answer then has a warning.
+    A signal that the run does not wait for is accepted, and the answer has a warning. A run that
+    is waiting refuses a value that it cannot read.
     """
     request = requests.SignalRequest(
         call.workflow_id, call.parameters.run, call.name, call.payload, call.key
