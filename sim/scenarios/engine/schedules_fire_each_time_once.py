@@ -41,7 +41,8 @@ class Minutes:
         client.expect((await schedules.describe("s")).started, len(IDS), "the number of starts")
         for run_id in IDS:
             await engine.delete(run_id)
-        await schedules.backfill("s", FIRST, TIMES[-1])
+        accepted = await schedules.backfill("s", FIRST, TIMES[-1])
+        client.expect(accepted, 0, "the number of times that the backfill has accepted")
         await asyncio.sleep(60)
         for text in wrong_starts(client.ledger.facts, ()):
             client.blame(text)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import closing
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import fusee
+from fusee.base.format_levels import FormatLevel
 from fusee.integrations.backlog import PAGE_ROWS
 from sim.harness.engine import EngineHarness
 from sim.workloads.database import Bank, Plan
@@ -73,5 +75,8 @@ class Shop:
 def play(play: EngineHarness) -> None:
     shop = Shop()
     play.app(shop)
+    # From level 9 on, the engine itself would refuse a repeated start of a deleted run (ID-5).
+    level = FormatLevel.REMEMBERED_STARTS - 1
+    play.world.settings = replace(play.world.settings, format_level=level)
     with closing(shop.bank):
         play.finish()

@@ -13,7 +13,7 @@ def play(play: FleetHarness) -> None:
         for name in ("bill", "mail", "mail", "bill"):
             await play.begin(name, workflow_id := next(ids), [["slow", 800], ["effect", 0]])
             runs.append(f"{workflow_id}/1")
-        await play.sleep(0.05)
+        await play.sleep(0.02)
         await play.change("east", "mail")
         play.expect_home("mail", "east")
         await play.ended(*runs)

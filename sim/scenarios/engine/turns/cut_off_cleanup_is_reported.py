@@ -1,11 +1,11 @@
-"""The log reports the cleanup that a run cuts off by returning, or at the end of its grace."""
+"""The log reports the cleanup that outlasts the grace period of a time limit or of a return."""
 
 from sim.harness.model import ModelHarness
 
 
 def play(play: ModelHarness) -> None:
     def refunding() -> list:
-        return [play.guarded(play.do("sleep", us=900_000), play.do("sleep", us=800_000))]
+        return [play.guarded(play.do("sleep", us=900_000), play.do("sleep", us=40_000_000))]
 
     async def story() -> None:
         await play.start("a", *refunding(), timeout_us=20_000, grace_us=20_000)
