@@ -62,6 +62,12 @@ def prove_spread(replicas: Iterable[str], notes: Sequence[StepNote]) -> Proof:
     return Proof("every replica ran steps", f"{len(notes):,} steps", idle)
 
 
+def _has_spread(group: Group, notes: Sequence[StepNote]) -> bool:
+    """Return whether the kills may begin. A replica serves only after its deploy check."""
+    is_even = not prove_spread(group.replicas, notes).violations
+    return len(notes) >= STEPS_BEFORE_KILLS * (1 if is_even else 10)
+
+
 async def kill_under_load(
     group: Group, customers: Customers, steps: StepLog, given: argparse.Namespace, story: Timeline
 ) -> list[StepNote]:
@@ -75,7 +81,7 @@ async def kill_under_load(
     where = "in network namespaces" if group[primary].place.enter else "on loopback ports"
     story.tell(f"{len(group.replicas)} replicas {where}; {primary} is the primary")
     async with customers.ordering(given.rate):
-        while len(first_steps := list(steps.read())) < STEPS_BEFORE_KILLS:  # noqa: ASYNC110
+        while not _has_spread(group, first_steps := list(steps.read())):  # noqa: ASYNC110
             await asyncio.sleep(LOOK_S)
         story.tell(f"all replicas serve one pool; its first steps ran on {shares(first_steps)}")
         for _ in range(given.kills):

@@ -96,6 +96,7 @@ def run(directory: Path, port: int, *, is_unattended: bool) -> int:
             return check(server, chat, stand_in)
         print(f"  Open http://{HOST}:{port}/#{chat_id}\n")
         print("Ask for a refund there. The demo kills the server in the first long answer.")
+        print('The link "Steps" takes the token in ~/.local/state/fusee/web-token as its password.')
         print("Press Enter to kill it at any other time, and Ctrl-C to end.\n", flush=True)
         threading.Thread(target=kill_on_enter, args=(server,), daemon=True).start()
         with suppress(KeyboardInterrupt):

@@ -158,7 +158,8 @@ async def _run_engine(application, outcome, path, **settings):
     """Open an engine, and write the conversation's outcome to a file."""
     async with (
         getattr(application, "around", nullcontext)(),
-        fusee.Engine.open(path, workflows=[conversation], **settings) as engine,
+        # A deploy check would replay the conversation in a process that must not be killed for it.
+        fusee.Engine.open(path, workflows=[conversation], deploy_check=False, **settings) as engine,
     ):
         once = engine.options(on_conflict="use_existing", reuse="reject")
         try:

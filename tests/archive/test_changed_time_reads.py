@@ -35,7 +35,8 @@ BUILDS = code_of(0), code_of(1)
 
 
 def deployed(path, build):
-    return Engine.open(path, workflows=[BUILDS[build]], build=str(build), drain=0)
+    settings = {"build": str(build), "drain": 0, "diagnostics": {"old-clock": "warn"}}
+    return Engine.open(path, workflows=[BUILDS[build]], **settings)
 
 
 async def until_turn(engine, turn):

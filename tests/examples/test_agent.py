@@ -16,6 +16,7 @@ from examples.agent.__main__ import KILL_AFTER_WORDS, QUESTION
 from examples.agent.demo.model import reply_to
 from examples.agent.demo.server import Server
 from examples.agent.demo.transcript import Transcript
+from fusee.io.host.user_token import create_token
 from tests.agents.model_server import ModelServer, Refusal, Reply, turns
 from tests.support import children
 from tests.support.browser import chromium, find_chromium
@@ -64,7 +65,8 @@ def test_the_page_goes_on_after_kills_without_a_duplicate_or_a_gap():
     found = "a glass teapot for $48, delivered 3 days ago"
     policy = "damaged goods are refunded in full within 30 days"
     with attended_demo() as (demo, url), chromium() as browser:
-        page, problems = browser.new_page(viewport={"width": 360, "height": 640}), []
+        login, problems = {"username": "me", "password": create_token()}, []
+        page = browser.new_page(viewport={"width": 360, "height": 640}, http_credentials=login)
         page.set_default_timeout(HANG_MS)
         page.on("pageerror", problems.append)
         page.on("dialog", problems.append)

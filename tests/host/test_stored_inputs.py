@@ -231,7 +231,7 @@ def test_a_schedule_is_checked_and_its_runs_are_held(deploy):
 @pytest.mark.slow
 def test_a_rolling_deploy_of_workers_holds_a_retry_until_its_rollback(url, request):
     def worker(kind, program=Build):
-        started = program(kind, TYPED, dir=url, settings={"wait": "ready"})
+        started = program(kind, TYPED, dir=url, settings={"wait": "ready", "deploy_check": False})
         request.addfinalizer(started.kill)
         return started
 

@@ -13,6 +13,7 @@ import pytest
 import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
+from fusee.io.host.user_token import create_token
 from tests.support.children import environment
 from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 from tests.support.waiting import wait_until
@@ -120,13 +121,15 @@ def test_a_hung_function_is_reported_and_ended_once_the_other_step_has_returned(
 def test_an_input_that_kills_a_step_worker_of_the_last_release_fails_only_its_step(tmp_path):
     folder, log = str(tmp_path), tmp_path / "log"
     variables = release_environment(unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE))
+    (tmp_path / "token").write_text(create_token())
+    options = "--slots=2", f"--token-file={tmp_path / 'token'}"
     with served("3s") as (engine, url):
         runs = [engine.start(converting, name, folder) for name in ("fatal", "a")]
 
         for _ in range(3):
-            with working(url, log, "--slots=2", variables=variables) as child:
+            with working(url, log, *options, variables=variables) as child:
                 assert child.wait() == 139, log.read_text()
-        with working(url, log, "--slots=2", variables=variables):
+        with working(url, log, *options, variables=variables):
             results = [run.result() for run in runs]
 
     assert results == ["StepWorkerLost", calls_of(folder, "a")[2]]

@@ -68,7 +68,9 @@ def test_a_key_that_comes_with_two_inputs_is_found_in_steps_without_a_stub(cold:
 
     for seed in range(20):
         faults = Faults(crash=0.5, cold_process=cold)
-        sim = Simulator([counts_replays], seed=seed, faults=faults)
+        # By default, the engine holds the run before the second call.
+        lenient = {"changed-input": "warn"}
+        sim = Simulator([counts_replays], seed=seed, faults=faults, diagnostics=lenient)
         try:
             sim.run(lambda_scenario)
         except AssertionError as error:
