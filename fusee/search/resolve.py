@@ -131,8 +131,8 @@ def resolve(
 ) -> Search:
     """Return the query with every time as an `Instant`, and with names spelled as stored.
 
-    `statuses` and `states` are the values of those two fields. Raises `BadQuery` for a field that
-    no run has, for a value that does not fit its field, and for a test of encrypted errors.
+    `statuses` and `states` are the values of those two fields. Raises `BadQuery` for a value that
+    does not fit its field, and for a test of encrypted errors.
     """
     resolver = _Resolver(query, known, {STATUS: statuses, STATE: states}, now_us, is_encrypted)
     where = None if search.where is None else resolver.condition(search.where)
@@ -178,15 +178,18 @@ class _Resolver:
             return QueryField(same[0], field.at), self._known[same[0]]
         if (prefixed := BUILT_IN_PREFIX + field.name.lower()) in FIELDS:
             return self._built_in(QueryField(prefixed, field.at))
+        if field.name.startswith(BUILT_IN_PREFIX):
+            raise self._bad(field, f"{field.name!r} is none of the fields {', '.join(FIELDS)}")
+        return field, frozenset()
+
+    def _refuse_typo(self, field: QueryField) -> None:
+        """Refuse a name that is nearly a known one, in a test that would then match every run."""
         from difflib import get_close_matches  # Only a mistake needs it.
 
-        fields = list(FIELDS if "." in field.name else map(_short, FIELDS))
-        names = {name.lower(): name for name in (*fields, *self._known)}
-        near = get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
-        hint = f"did you mean {' or '.join(names[name] for name in near)}?"
-        if not near:
-            hint = f"the fields are {', '.join((*fields, *sorted(self._known)[:20]))}"
-        raise self._bad(field, f"no run has {field.name!r}; {hint}")
+        names = {name.lower(): name for name in (*map(_short, FIELDS), *self._known)}
+        if near := get_close_matches(field.name.lower(), names, n=3, cutoff=0.7):
+            hint = " or ".join(names[name] for name in near)
+            raise self._bad(field, f"no run has {field.name!r}; did you mean {hint}?")
 
     def _built_in(self, field: QueryField) -> tuple[QueryField, frozenset[AttributeKind]]:
         if field.name in (ERROR, ERROR_TYPE, ERROR_PATTERN) and self._is_encrypted():
@@ -229,21 +232,25 @@ class _Resolver:
             )
         return Order(field, order.descending)
 
-    def condition(self, condition: Condition) -> Condition:
+    def condition(self, condition: Condition, is_negated: bool = False) -> Condition:
         """Resolve the fields and values of a condition."""
         match condition:
             case Not(inner):
-                return Not(self.condition(inner))
+                return Not(self.condition(inner, not is_negated))
             case All(conditions):
-                return All(tuple(map(self.condition, conditions)))
+                return All(tuple(self.condition(one, is_negated) for one in conditions))
             case AnyOf(conditions):
-                return AnyOf(tuple(map(self.condition, conditions)))
+                return AnyOf(tuple(self.condition(one, is_negated) for one in conditions))
             case _:
-                return self._test(condition)
+                return self._test(condition, is_negated)
 
-    def _test(self, test: Test) -> Condition:
+    def _test(self, test: Test, is_negated: bool) -> Condition:
         field, kinds = self._find(test.field)
         test = replace(test, field=field)
+        if not kinds:  # No run has set the attribute yet, so every kind of value fits.
+            kinds = frozenset(AttributeKind)
+            if is_negated != isinstance(test, IsNull):
+                self._refuse_typo(field)
         match test:
             case IsNull():
                 return test

@@ -116,9 +116,9 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
 @pytest.mark.parametrize(
     ("query", "says"),
     [
-        ("Custmer = 'x'", "no run has 'Custmer'; did you mean Customer?"),
-        ("Stats = 'failed'", "did you mean status?"),
-        ("zzz = 1", "the fields are id, run, .* Customer"),
+        ("NOT Custmer = 'x'", "no run has 'Custmer'; did you mean Customer?"),
+        ("Stats IS NULL", "did you mean status?"),
+        ("run.zzz = 1", "none of the fields"),
         ("Total = 'x'", "'Total' is a number, written 12.5; it cannot be compared with a text"),
         ("Paid > true", "no order"),
         ("Tags = 'x'", "Tags CONTAINS"),

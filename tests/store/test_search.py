@@ -355,8 +355,7 @@ def test_a_list_may_go_on_when_no_run_has_its_attribute_any_more(query: str) -> 
     rest = story.finder.find(ListRequest(query, 1, page.cursor), {}, 0)
 
     assert (rest.rows, rest.cursor) == ([], None)
-    with pytest.raises(BadQuery, match="no run has 'Total'"):
-        story.finder.find(ListRequest(query, 1), {}, 0)
+    assert story.finder.find(ListRequest(query, 1), {}, 0).rows == []
 
 
 def plan_of(story: Story, ask: Callable[[ListRequest, Any, int], object], query: str) -> str:

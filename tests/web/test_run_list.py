@@ -99,7 +99,7 @@ def test_the_form_filters_by_workflow_state_and_time(browser):
     [
         ({"q": "workflow = checkout"}, "expected a value"),
         ({"q": "workflow 'checkout'"}, "expected ="),
-        ({"q": "Nobody = 6"}, "no run has"),
+        ({"q": "NOT stauts = 6"}, "no run has"),
         ({"since": "1h OR id != ''"}, "choose one of"),
         ({"after": "2026-01-01' OR id != '"}, "is not a time"),
         ({"q": "x" * 20_000}, "over the limit"),

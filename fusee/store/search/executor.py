@@ -119,6 +119,10 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
         self.asked[name] = min(kinds)
         return kinds
 
+    def assume(self, name: str) -> None:
+        """Give an attribute a kind, in case no run has it."""
+        self._declared.setdefault(name, AttributeKind.NUMBER)
+
     def __iter__(self) -> Iterator[str]:
         found = self._execute(
             "WITH RECURSIVE names (name) AS (SELECT min(key) FROM attributes UNION ALL"
@@ -374,6 +378,8 @@ class SearchExecutor:
             states=states,
             is_encrypted=self.is_encrypted,
         )
+        if resolved.order is not None:
+            keys.assume(resolved.order.field.name)
         return in_group_time(resolved, self.corrections)
 
     def _execute(self, statement: Sql) -> list[Any]:

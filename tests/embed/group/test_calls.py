@@ -121,8 +121,8 @@ async def test_every_call_on_a_backup_is_answered_by_the_primary():
         with pytest.raises(AlreadyFinished):
             await backup.engine.start(waiter, "a", "once more")
         assert [row.id async for row in backup.engine.runs()] == ["b", "a"]
-        with pytest.raises(BadQuery, match="no run has 'Nothing'"):
-            await backup.engine.count("Nothing = 1")
+        with pytest.raises(BadQuery, match="no run has 'stauts'"):
+            await backup.engine.count("NOT stauts = 1")
         with pytest.raises(RunNotFound):
             await backup.engine.get(waiter, "nobody").result()
         silent = await backup.engine.start(waiter, "c", "silent")

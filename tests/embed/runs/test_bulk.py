@@ -264,7 +264,7 @@ async def test_bad_input_is_refused_before_any_run_has_changed():
 
         for query, problem in (
             ("", "has no condition"),
-            ("Tema = 'a'", "did you mean Team"),
+            ("NOT Tema = 'a'", "did you mean Team"),
             (" OR ".join(["run = 1"] * 99), "more than 100 conditions"),
         ):
             with pytest.raises(BadQuery, match=problem):

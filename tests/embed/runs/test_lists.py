@@ -148,8 +148,8 @@ async def test_what_cannot_be_asked_is_an_error_where_it_is_asked() -> None:
     async with opened() as engine:
         with pytest.raises(ValueError, match="limit=-1"):
             engine.runs(limit=-1)
-        with pytest.raises(BadQuery, match="no run has 'Size'"):
-            [row async for row in engine.runs("Size = 1")]
+        with pytest.raises(BadQuery, match="expected a value"):
+            [row async for row in engine.runs("Size =")]
         with pytest.raises(BadQuery, match="a count cannot use ORDER BY"):
             await engine.count("ORDER BY started")
 
@@ -282,3 +282,23 @@ async def test_search_attributes_come_back_as_the_values_that_were_set() -> None
     assert len(rows) == 2
     for found in (*rows, *infos, page.info):
         assert {name: (type(value), value) for name, value in found.search.items()} == expected
+
+
+@pytest.mark.parametrize(
+    ("query", "count"),
+    [
+        ("Unset = 1", 0),
+        ("Unset IN ('a', 2) OR Unset > now OR Unset CONTAINS 'a' OR Unset STARTS WITH 'a'", 0),
+        ("NOT Unset = 1", 1),
+        ("Unset IS NULL ORDER BY Unset", 1),
+    ],
+)
+@in_loop
+async def test_an_attribute_that_no_run_has_set_is_null(query: str, count: int) -> None:
+    @workflow
+    async def idle(ctx: Context) -> None: ...
+
+    async with Engine.open(":memory:", workflows=[idle]) as engine:
+        await engine.run(idle, "a")
+
+        assert len([row async for row in engine.runs(query)]) == count
