@@ -88,6 +88,17 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
+        "graph-changed",
+        "A deploy has changed a LangGraph graph's edges or middleware while its nodes were half"
+        " done, so that later nodes could run twice. Or its new type refuses the stored state.",
+        "Roll back, and release the change as a new version of the workflow.",
+        stops="run",
+        is_strict=True,
+        default="error",
+        per="run",
+        languages=PYTHON,
+    ),
+    Diagnostic(
         "graph-node-missing",
         "A LangGraph graph must go on at a node that a deploy has removed or renamed. LangGraph"
         " would skip that work, and might end the graph early.",

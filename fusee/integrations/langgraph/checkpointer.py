@@ -8,10 +8,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, CheckpointTuple
-from langgraph.checkpoint.serde.types import ERROR, INTERRUPT
+from langgraph.checkpoint.serde.types import ERROR, INTERRUPT, TASKS
+from langgraph.errors import GraphRecursionError
 
 from fusee.integrations.connection import run_inline
-from fusee.integrations.langgraph.nodes import name_of, nodes_of_write, pending_nodes
+from fusee.integrations.langgraph.entries import (
+    Entry,
+    Head,
+    decode_entry,
+    head_of,
+    values_of,
+    writes_of,
+)
+from fusee.integrations.langgraph.nodes import (
+    edges_digest,
+    inputs_digest,
+    name_of,
+    nodes_of_write,
+    pending_nodes,
+)
 from fusee.integrations.langgraph.patches import HEAD, ROOT, value_key
 
 if TYPE_CHECKING:
@@ -28,36 +43,13 @@ if TYPE_CHECKING:
     from fusee.integrations.langgraph.progress import Progress
 
 NODES_STREAM: Final = "langgraph.nodes"
+_HANDLED: Final = "__error_source_node__"
+"""The write that marks the failure of a node which has an `error_handler`."""
 _INPUT_TASK: Final = str(uuid.UUID(int=0))
 """The task under which LangGraph stores the writes of a `Command` that is a graph's input."""
 
 
-class Head(msgspec.Struct, frozen=True, array_like=True):
-    """The newest checkpoint of a namespace. It is part of the stored format."""
-
-    id: str
-    parent_id: str | None
-    body: tuple[str, bytes]
-    """The checkpoint without its values, and its metadata."""
-    outer: list[str]
-    """The namespaces of the graphs that have called this one."""
-    rebuilt: list[str]
-    """The channels that LangGraph rebuilds from an earlier value and the writes since."""
-    due: list[str]
-    waiting: list[str]
-
-
-class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """A channel's value or a task's write. It is part of the stored format."""
-
-    value: tuple[str, bytes]
-    task_path: str = ""
-    starts: list[str] = []
-
-
 _encode = msgspec.msgpack.encode
-_decode_head = msgspec.msgpack.Decoder(Head).decode
-_decode_entry = msgspec.msgpack.Decoder(Entry).decode
 
 
 def _namespace_of(config: RunnableConfig) -> str:
@@ -104,6 +96,10 @@ class Checkpointer(BaseCheckpointSaver[int]):
         self._thread = thread
         self._progress = progress
         self._callbacks = callbacks
+        first = head_of(progress.initial, ROOT)
+        self._first_step = (
+            -1 if first is None else self.serde.loads_typed(first.body)[1]["step"] + 1
+        )
         self._lock = threading.Lock()
         self._loop_thread = threading.get_ident()
         self._blocking: set[str] = set()
@@ -126,20 +122,10 @@ class Checkpointer(BaseCheckpointSaver[int]):
 
     # ------------------------------------------------------------ resuming
 
-    def missing_nodes(self) -> list[str]:
-        """Return the nodes that the thread needs and its graphs lack. LangGraph would skip them."""
-        missing: set[str] = set()
-        for namespace in self._thread:
-            if (head := self._head(namespace)) and (graph := self._graphs.at(namespace)):
-                writes = [entry for key, entry in self._writes(namespace) if key[0] == head.id]
-                needed = {*head.due, *head.waiting, *(n for one in writes for n in one.starts)}
-                missing.update(name_of(namespace, node) for node in needed - graph.nodes.keys())
-        return sorted(missing)
-
     def show_due_nodes(self) -> None:
         """Tell readers at which nodes the thread goes on."""
         for namespace in sorted(self._thread):
-            if head := self._head(namespace):
+            if head := head_of(self._thread, namespace):
                 self._show(namespace, head.due)
 
     def _show(self, namespace: str, nodes: Sequence[str]) -> None:
@@ -162,17 +148,17 @@ class Checkpointer(BaseCheckpointSaver[int]):
     def _get(self, config: RunnableConfig) -> CheckpointTuple | None:
         namespace, loads = _namespace_of(config), self.serde.loads_typed
         with self._lock:
-            head = self._head(namespace)
+            head = head_of(self._thread, namespace)
             wanted = config.get("configurable", {}).get("checkpoint_id")
             if head is None or (wanted and wanted != head.id):
                 return None
             checkpoint, metadata = loads(head.body)
-            checkpoint["channel_values"] = {
-                key[3]: loads(_decode_entry(data).value)
-                for key, data in self._thread[namespace].items()
-                if key == value_key(key[3]) and key[3] not in head.rebuilt
-            }
-            writes = [(key, entry) for key, entry in self._writes(namespace) if key[0] == head.id]
+            checkpoint["channel_values"] = values_of(self._thread, namespace, head, self.serde)
+            writes = [
+                (key, entry)
+                for key, entry in writes_of(self._thread, namespace)
+                if key[0] == head.id
+            ]
         return CheckpointTuple(
             _address(config, head.id),
             checkpoint,
@@ -188,11 +174,13 @@ class Checkpointer(BaseCheckpointSaver[int]):
         namespace, loads = _namespace_of(config), self.serde.loads_typed
         histories: dict[str, Any] = {channel: {"writes": []} for channel in channels}
         with self._lock:
-            if head := self._head(namespace):
+            if head := head_of(self._thread, namespace):
                 for channel in channels:
                     if seed := self._thread[namespace].get(value_key(channel)):
-                        histories[channel]["seed"] = loads(_decode_entry(seed).value)
-                for (checkpoint_id, task_id, _, channel), entry in self._writes(namespace):
+                        histories[channel]["seed"] = loads(decode_entry(seed).value)
+                for (checkpoint_id, task_id, _, channel), entry in writes_of(
+                    self._thread, namespace
+                ):
                     if checkpoint_id < head.id and channel in histories:
                         histories[channel]["writes"].append((task_id, channel, loads(entry.value)))
         return histories
@@ -202,16 +190,6 @@ class Checkpointer(BaseCheckpointSaver[int]):
     ) -> Mapping[str, Any]:
         """See `BaseCheckpointSaver`."""
         return self.get_delta_channel_history(config=config, channels=channels)
-
-    def _head(self, namespace: str) -> Head | None:
-        data = self._thread.get(namespace, {}).get(HEAD)
-        return _decode_head(data) if data else None
-
-    def _writes(self, namespace: str) -> Sequence[tuple[Key, Entry]]:
-        """Return the writes of a namespace in the order in which LangGraph applies them."""
-        entries = self._thread[namespace].items()
-        writes = [(key, _decode_entry(data)) for key, data in entries if key[0]]
-        return sorted(writes, key=lambda write: (write[0][0], write[1].task_path, write[0]))
 
     # ------------------------------------------------------------ writing
 
@@ -255,13 +233,20 @@ class Checkpointer(BaseCheckpointSaver[int]):
     ) -> bool:
         """Take a checkpoint, and return whether further nodes may follow it."""
         namespace, values = _namespace_of(config), checkpoint["channel_values"]
+        if namespace == ROOT:
+            self._check_limit(config, metadata["step"])
         graph, dumps = self._graphs.at(namespace), self.serde.dumps_typed
         due, waiting = pending_nodes(graph, checkpoint) if graph else ([], [])
         rebuilt = [c for c in metadata.get("counters_since_delta_snapshot", ()) if c not in values]
         body = dumps([{**checkpoint, "channel_values": {}}, metadata])
         parent_id = config.get("configurable", {}).get("checkpoint_id")
         outer = list(metadata.get("parents", ()))
-        head = Head(checkpoint["id"], parent_id, body, outer, rebuilt, due, waiting)
+        digests = (edges_digest(graph, due), inputs_digest(graph, due)) if graph else (0, 0)
+        sent = [send.node for send in values.get(TASKS, ())]
+        repeats = len(sent) - len(set(sent))
+        head = Head(
+            checkpoint["id"], parent_id, body, outer, rebuilt, due, waiting, *digests, repeats
+        )
         with self._lock:
             entries = self._thread.setdefault(namespace, {})
             # All values, because a node may have changed one in place, without a new version.
@@ -286,6 +271,14 @@ class Checkpointer(BaseCheckpointSaver[int]):
         self._attempt.heartbeat()
         return graph is None or bool(due)
 
+    def _check_limit(self, config: RunnableConfig, step: int) -> None:
+        """Raise where LangGraph would, had no attempt of the step come before this one (LG-9)."""
+        limit = config.get("recursion_limit")
+        if limit is not None and step > self._first_step + limit:
+            raise GraphRecursionError(
+                f"the graph has reached its recursion_limit of {limit} without a stop condition"
+            )
+
     def _can_resume_at_once(self, graph: Graph | None) -> bool:
         """Return whether a graph may resume at a checkpoint none of whose tasks has begun (LG-4).
 
@@ -308,7 +301,30 @@ class Checkpointer(BaseCheckpointSaver[int]):
         task_id: str,
         task_path: str = "",
     ) -> None:
-        """See `BaseCheckpointSaver`. The next checkpoint waits for their commit."""
+        """See `BaseCheckpointSaver`."""
+        if self._put_writes(config, writes, task_id, task_path):
+            run_inline(self._commit(config, is_async=False))
+
+    async def aput_writes(
+        self,
+        config: RunnableConfig,
+        writes: Sequence[tuple[str, Any]],
+        task_id: str,
+        task_path: str = "",
+    ) -> None:
+        """See `BaseCheckpointSaver`."""
+        if self._put_writes(config, writes, task_id, task_path):
+            await self._commit(config, is_async=True)
+
+    def _put_writes(
+        self,
+        config: RunnableConfig,
+        writes: Sequence[tuple[str, Any]],
+        task_id: str,
+        task_path: str,
+    ) -> bool:
+        """Take a task's writes. Return True if an error handler follows, before any checkpoint."""
+        is_handled = any(channel == _HANDLED for channel, _ in writes)
         namespace, checkpoint_id = _namespace_of(config), config["configurable"]["checkpoint_id"]  # pyright: ignore[reportTypedDictNotRequiredAccess]
         graph = self._graphs.at(namespace)
         changed: dict[Key, bytes] = {}
@@ -319,27 +335,18 @@ class Checkpointer(BaseCheckpointSaver[int]):
         places = [(namespace, key) for key in changed]
         with self._lock:
             self._thread.setdefault(namespace, {}).update(changed)
-            if any(channel in (INTERRUPT, ERROR) for channel, _ in writes):  # LG-3
-                return
+            if not is_handled and any(channel in (INTERRUPT, ERROR) for channel, _ in writes):
+                return False  # LG-3
             if task_id == _INPUT_TASK:
                 self._input_writes.extend(places)
-            elif (head := self._head(namespace)) is None or head.id < checkpoint_id:
+            elif (head := head_of(self._thread, namespace)) is None or head.id < checkpoint_id:
                 self._unsaved.setdefault(namespace, []).extend(places)  # They have overtaken it.
             else:
                 places += self._drop_subgraphs(f":{task_id}")
                 for inner, caller in self._callers.items():
                     places += self._unsaved.pop(inner, ()) if task_id in caller else ()
                 self._save(namespace, head, places, self._callbacks.take_text(task_id))
-
-    async def aput_writes(
-        self,
-        config: RunnableConfig,
-        writes: Sequence[tuple[str, Any]],
-        task_id: str,
-        task_path: str = "",
-    ) -> None:
-        """See `BaseCheckpointSaver`."""
-        self.put_writes(config, writes, task_id, task_path)
+        return is_handled
 
     def _drop_subgraphs(self, part: str) -> Iterator[Place]:
         """Drop the namespaces of tasks that have finished, and yield the places that they had."""

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+import zlib
+from contextlib import suppress
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, cast
 
 from langgraph.checkpoint.serde.types import TASKS
 from langgraph.constants import START
 from langgraph.pregel import Pregel
 from langgraph.types import Send
+from pydantic import BaseModel, PydanticUserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from langgraph.checkpoint.base import Checkpoint
 
@@ -66,3 +69,45 @@ def nodes_of_write(graph: Graph, channel: str, value: object) -> list[str]:
     if isinstance(value, Send):
         return [value.node] if value.node in graph.nodes else []
     return list(graph.trigger_to_nodes.get(channel, ()))
+
+
+def edges_digest(graph: Graph, nodes: Iterable[str]) -> int:
+    """Return a checksum of the edges that leave some nodes. It is part of the stored format."""
+    builder: Any = getattr(graph, "builder", None)
+    if builder is None:
+        return 0
+    sources = set(nodes)
+    edges = [f"{start}>{end}" for start, end in builder.edges if start in sources]
+    edges += [f"{sorted(all_)}>{end}" for all_, end in builder.waiting_edges if sources & {*all_}]
+    for node in sources & builder.nodes.keys():
+        branches = builder.branches.get(node, {}).values()
+        targets = [end for branch in branches for end in (branch.ends or {}).values()]
+        edges += [f"{node}?{end}" for end in (*targets, *(builder.nodes[node].ends or ()))]
+    return zlib.crc32(repr(sorted(edges)).encode()) + 1
+
+
+def inputs_digest(graph: Graph, nodes: Iterable[str]) -> int:
+    """Return a checksum of the fields that some nodes read. It is part of the stored format."""
+    specs = getattr(getattr(graph, "builder", None), "nodes", {})
+    schemas = [specs[node].input_schema for node in nodes if node in specs]
+    return zlib.crc32(" ".join(map(_fields_text, schemas)).encode()) + 1
+
+
+@lru_cache(maxsize=256)
+def _fields_text(schema: type) -> str:
+    if issubclass(schema, BaseModel):
+        with suppress(PydanticUserError):
+            return repr(schema.model_json_schema())
+    return repr(list(getattr(schema, "__annotations__", ())))
+
+
+def unreadable_state(graph: Graph, nodes: Iterable[str], values: Mapping[str, Any]) -> str:
+    """Return the first of some nodes whose type of state refuses these values, or ""."""
+    for name in nodes:
+        node: Any = graph.nodes.get(name)
+        if node is not None and node.mapper is not None:
+            try:
+                node.mapper({key: values[key] for key in node.channels if key in values})
+            except ValueError, TypeError:
+                return name
+    return ""

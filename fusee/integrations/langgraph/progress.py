@@ -45,7 +45,7 @@ class Progress:
 
     def __init__(self, attempt: Attempt, initial: Thread) -> None:
         self.attempt = attempt
-        self._initial = initial
+        self.initial = initial
         self._count = 0
         self._compressor = zlib.compressobj(1)
         """It serves all records of one call, because each repeats much of the one before."""
@@ -97,7 +97,7 @@ class Progress:
             request = request.after_page(page)
 
     def _begin_again(self) -> None:
-        self.thread, self.texts, self._count = copy_of(self._initial), [], 0
+        self.thread, self.texts, self._count = copy_of(self.initial), [], 0
 
     def _take(self, number: int, record: bytes) -> None:
         if number == 0:

@@ -15,9 +15,11 @@ from langgraph.checkpoint.serde.types import INTERRUPT
 from langgraph.types import Command
 
 from fusee.base.errors import StepCancelled
+from fusee.base.format_levels import FormatLevel
 from fusee.integrations.frameworks import diagnose
 from fusee.integrations.langgraph.callbacks import CURRENT, Callbacks
 from fusee.integrations.langgraph.checkpointer import Checkpointer
+from fusee.integrations.langgraph.deploys import find_obstacle
 from fusee.integrations.langgraph.drain import Drain
 from fusee.integrations.langgraph.nodes import Graphs
 from fusee.integrations.langgraph.patches import (
@@ -30,6 +32,7 @@ from fusee.integrations.langgraph.patches import (
     make_patch,
 )
 from fusee.integrations.langgraph.progress import Progress
+from fusee.integrations.langgraph.repairs import Repair, find_repairs, repaired
 from fusee.sdk.current import current_step
 
 if TYPE_CHECKING:
@@ -37,6 +40,7 @@ if TYPE_CHECKING:
     from langgraph.checkpoint.serde.base import SerializerProtocol
     from langgraph.types import Interrupt
 
+    from fusee.engine.runs.run_state import AttemptState
     from fusee.executor.attempt import Attempt
     from fusee.integrations.langgraph.nodes import Graph
     from fusee.integrations.langgraph.patches import Thread
@@ -57,13 +61,20 @@ class Returned(msgspec.Struct, frozen=True, array_like=True):
 
     value: tuple[str, bytes]
     allowed: list[tuple[str, ...]]
+    repairs: list[Repair] = []
 
     def load(self, graph: Graph) -> Any:
         """Return a new copy of the value."""
-        saver = BaseCheckpointSaver[int](serde=_serde_of(graph))
-        if self.allowed:
-            saver = saver.with_allowlist(self.allowed)
-        return saver.serde.loads_typed(self.value)
+        value = loading_serde(graph, self.allowed).loads_typed(self.value)
+        for repair in self.repairs:
+            value = repaired(value, repair.path, repair.zone)
+        return value
+
+
+def loading_serde(graph: Graph, allowed: list[tuple[str, ...]]) -> SerializerProtocol:
+    """Return the serializer that reads a graph's values outside a call of the graph."""
+    saver = BaseCheckpointSaver[int](serde=_serde_of(graph))
+    return (saver.with_allowlist(allowed) if allowed else saver).serde
 
 
 def _serde_of(graph: Graph) -> SerializerProtocol | None:
@@ -87,9 +98,10 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
         given, is_new_input = None, False
     callbacks = Callbacks(attempt, f"{run_key}/{root[ORIGIN].decode()}", invocation.tokens)
     drain = Drain(attempt, callbacks)
-    saver = Checkpointer(_serde_of(graph), Graphs(graph), thread, progress, callbacks, drain)
+    graphs = Graphs(graph)
+    saver = Checkpointer(_serde_of(graph), graphs, thread, progress, callbacks, drain)
     if not is_new_input:
-        _hold_if_any(attempt, saver.missing_nodes())
+        _hold_if_any(attempt, find_obstacle(thread, graphs, saver.serde))
         saver.show_due_nodes()
     for text in progress.texts:  # The restart marker has made readers drop them (LG-6).
         callbacks.write(text)
@@ -98,19 +110,18 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     config = merge_configs(invocation.config, {"callbacks": [callbacks]})
     async with drain.watching():
         output, questions = await _invoke(invocation._replace(graph=graph, config=config), given)
+    level = cast("AttemptState", attempt.task).run.facts().format_level
     for key, value in ((OUTPUT, output), (QUESTIONS, questions)):
-        returned = Returned(saver.serde.dumps_typed(value), sorted(saver.allowed))
-        root[key] = msgspec.msgpack.encode(returned)
+        stored = saver.serde.dumps_typed(value)
+        repairs = list(find_repairs(value)) if level >= FormatLevel.EXACT_GRAPH_OUTPUTS else []
+        root[key] = msgspec.msgpack.encode(Returned(stored, sorted(saver.allowed), repairs))
     return zlib.compress(make_patch(copy_of(initial), thread), 1)
 
 
-def _hold_if_any(attempt: Attempt, missing: list[str]) -> None:
-    if missing:
-        text = (
-            f"the graph of step {attempt.key} must go on at {', '.join(map(repr, missing))}, but"
-            " has no such node; roll back, and keep the node until its open runs have passed it"
-        )
-        diagnose("graph-node-missing", text)
+def _hold_if_any(attempt: Attempt, obstacle: tuple[str, str] | None) -> None:
+    if obstacle is not None:
+        text = f"the graph of step {attempt.key} {obstacle[1]}"
+        diagnose(obstacle[0], text)
         if attempt.task.finding is not None:  # The engine discards this outcome (DG-3).
             raise StepCancelled(text)
 

@@ -5,19 +5,26 @@ from __future__ import annotations
 import asyncio
 import copy
 import dataclasses
+import weakref
 import zlib
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
 import msgspec
 from langchain_core.messages import BaseMessage
 from langgraph.checkpoint.serde.types import INTERRUPT
+from langgraph.errors import GraphRecursionError
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import DiagnosticHold
 from fusee.base.errors import NonDeterminism
+from fusee.integrations.langgraph.deploys import find_obstacle
+from fusee.integrations.langgraph.nodes import Graphs
 from fusee.integrations.langgraph.patches import OUTPUT, QUESTIONS, ROOT, apply_patch, copy_of
-from fusee.integrations.langgraph.step import Invocation, Returned, advance
+from fusee.integrations.langgraph.step import Invocation, Returned, advance, loading_serde
 from fusee.loop.evict import Evicted
 from fusee.record.delta import BadDelta
 from fusee.sdk.context import Context
@@ -30,20 +37,38 @@ if TYPE_CHECKING:
     from langgraph.types import Interrupt
 
     from fusee.integrations.langgraph.patches import Key, Thread
+    from fusee.sdk.activation import Activation
 
 _decode_returned = msgspec.msgpack.Decoder(Returned).decode
 
 
-@dataclasses.dataclass
+@dataclasses.dataclass(eq=False)
 class _Conversation:
     """A thread in workflow code. Its calls take turns."""
 
     thread: Thread
     lock: asyncio.Lock = dataclasses.field(default_factory=asyncio.Lock)
+    invocation: Invocation | None = None
+    """The arguments of the call that has changed the thread last."""
 
     def load(self, key: Key, invocation: Invocation) -> Any:
         data = self.thread.get(ROOT, {}).get(key)
         return _decode_returned(data).load(invocation.graph) if data else []
+
+    def state(self, invocation: Invocation) -> Any:
+        """Return the graph's output, and the interrupts at which it waits."""
+        output, questions = self.load(OUTPUT, invocation), self.load(QUESTIONS, invocation)
+        if not questions:
+            return output
+        state = cast("dict[str, Any]", output) if isinstance(output, dict) else {}
+        return {**state, INTERRUPT: questions}
+
+    def find_obstacle(self) -> tuple[str, str] | None:
+        """Return why the graph could not go on with this thread."""
+        if self.invocation is None:
+            return None
+        graph, allowed = self.invocation.graph, _decode_returned(self.thread[ROOT][OUTPUT]).allowed
+        return find_obstacle(self.thread, Graphs(graph), loading_serde(graph, allowed))
 
 
 @dataclasses.dataclass
@@ -51,6 +76,10 @@ class _RunMemory:
     named: dict[str, _Conversation] = dataclasses.field(default_factory=dict[str, _Conversation])
     last_output: bytes = b""
     """The input of a call without a thread often repeats this, and is stored as a difference."""
+
+    newest: _Conversation | None = None
+    unfinished: list[_Conversation] = dataclasses.field(default_factory=list[_Conversation])
+    """The threads of the calls that have not returned."""
 
     def conversation(self, thread_id: object) -> _Conversation:
         if thread_id is not None:
@@ -102,21 +131,53 @@ async def run_graph(
     memory = _MEMORIES.setdefault(asyncio.get_running_loop(), _RunMemory())
     conversation = memory.conversation(thread_id)
     given: Any = copy.deepcopy(input)  # A node may change it, and a replay runs no node.
+    activation = ctx._activation  # pyright: ignore[reportPrivateUsage]
+    if activation.run_state.viewing:
+        activation.check_steps = partial(_check_threads, weakref.proxy(activation))
     async with conversation.lock:
-        while True:
-            await _run_step(ctx, invocation, conversation, given)
-            questions: list[Interrupt[Any]] = conversation.load(QUESTIONS, invocation)
-            if not questions or on_interrupt is None:
-                break
-            answers = {one.id: copy.deepcopy(await on_interrupt(one)) for one in questions}
-            given = Command(resume=answers)
+        memory.unfinished.append(conversation)
+        try:
+            while True:
+                await _run_step(ctx, invocation, conversation, given)
+                conversation.invocation, memory.newest = invocation, conversation
+                questions: list[Interrupt[Any]] = conversation.load(QUESTIONS, invocation)
+                if not questions or on_interrupt is None:
+                    break
+                answers = {one.id: copy.deepcopy(await on_interrupt(one)) for one in questions}
+                given = Command(resume=answers)
+        finally:
+            memory.unfinished.remove(conversation)
     if thread_id is None:
         memory.last_output = conversation.thread[ROOT][OUTPUT]
-    output = conversation.load(OUTPUT, invocation)
-    if questions:
-        state = cast("dict[str, Any]", output) if isinstance(output, dict) else {}
-        return {**state, INTERRUPT: questions}
-    return output
+    return conversation.state(invocation)
+
+
+def graph_state(ctx: Context, thread_id: object = None) -> Any:
+    """Return the state of a graph at its latest interrupt, breakpoint or end, or else None.
+
+    It has the form of `run_graph`'s result. Call it in `on_interrupt`, or in a query's handler.
+
+    Args:
+        ctx: The workflow's context.
+        thread_id: The thread. The default is the one in which a graph has stopped last.
+    """
+    memory = _MEMORIES.get(ctx._activation.loop, _RunMemory())  # pyright: ignore[reportPrivateUsage]
+    conversation = memory.newest if thread_id is None else memory.named.get(str(thread_id))
+    if conversation is None or conversation.invocation is None:
+        return None
+    return conversation.state(conversation.invocation)
+
+
+def _check_threads(activation: Activation) -> None:
+    """Fail the deploy check for a thread that waits, and that its graph could not resume (LG-8)."""
+    memory, machine, run = _MEMORIES[activation.loop], activation.machine, activation.run_state
+    for conversation in (*memory.unfinished, *memory.named.values()) if run.is_open else ():
+        obstacle = conversation.find_obstacle()
+        if obstacle is not None and machine.policy.stops(obstacle[0]):
+            finding = Finding(
+                obstacle[0], f"a graph of run {run.key} {obstacle[1]}", run_key=run.key
+            )
+            machine.mismatch = machine.mismatch or DiagnosticHold(finding)
 
 
 def _configurable_of(config: RunnableConfig | None) -> dict[str, Any]:
@@ -168,6 +229,9 @@ async def _run_step(
         return await advance(invocation, initial, given)
 
     name = ctx._options.name or "graph"  # pyright: ignore[reportPrivateUsage]
+    if (retry := copy.copy(ctx._options.retry)) is not None:  # pyright: ignore[reportPrivateUsage]
+        retry.never_on = (*retry.never_on, GraphRecursionError)
+        ctx = ctx.options(retry=retry)
     patch, thread = await ctx.options(read_only=False).step(name, go_on, shown), copy_of(initial)
     try:
         apply_patch(thread, zlib.decompress(patch))
@@ -183,7 +247,8 @@ async def _run_step(
 def _addressed(command: Command[Any], questions: list[Interrupt[Any]]) -> Command[Any]:
     """Return a command whose answer names its question, so that no later one takes it (LG-3)."""
     answer: Any = command.resume
-    if answer is None or len(questions) > 1:  # LangGraph then demands the IDs.
+    # At a breakpoint, the answer is for the next question. Of several, LangGraph demands the IDs.
+    if answer is None or len(questions) != 1:
         return command
     if isinstance(answer, dict):
         keys = list(cast("dict[object, object]", answer))

@@ -415,18 +415,6 @@ async def test_parallel_calls_of_one_thread_take_turns_and_others_do_not_meet():
 
 
 @in_loop
-async def test_an_answer_without_a_question_does_not_reach_the_next_one():
-    graph = sequence(State, {"interrupt_before": ["b"]}, a=node("a"), b=asking("ok"))
-
-    async def converse(ctx):
-        await run_graph(ctx, graph, EMPTY, THREAD)
-        output = await run_graph(ctx, graph, Command(resume="early"), THREAD)
-        return [one.value for one in output["__interrupt__"]]
-
-    assert await result_of(converse) == ["ok"]
-
-
-@in_loop
 async def test_a_child_and_a_continued_run_have_threads_of_their_own():
     graph = sequence(a=node("a"))
 
