@@ -44,8 +44,12 @@ _OWN_PURPOSES = _prefixes("""
 """What these call is no workflow code, even if it is the application's, such as a log filter or
 the clock that a test has given the engine.
 """
-_CACHES = _prefixes("ctypes.util distro jinja2.bccache platform tiktoken uuid")
-"""Their effects happen once in a process or on a machine, and a replay does not repeat them."""
+_CACHES = _prefixes("""
+    agents.memory.sqlite_session ctypes.util distro jinja2.bccache platform tiktoken uuid
+""")
+"""Their effects happen once in a process or on a machine, and a replay does not repeat them. A
+`SQLiteSession` only creates its tables, and its integration makes steps of its other calls.
+"""
 
 _packages: set[str] = set()
 """The packages that define workflows. They are the application's, even if they are installed."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from difflib import SequenceMatcher
+from math import isclose
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
@@ -156,7 +157,15 @@ def _has_other_item(old: Any, now: Any, later: Any, name: str, numbers: list[_Nu
             return old != now != later and _has_other_words(old, now, later)
         if kind is int:
             numbers.append(_Number(name, old, now, later))
-    return bool(old != now != later)
+    return bool(old != now != later) and not _is_same_amount(old, now)
+
+
+def _is_same_amount(old: Any, now: Any) -> bool:
+    """Return whether a number has only got another type, as a `float` that is a `Decimal` now."""
+    try:
+        return type(old) is not type(now) and isclose(float(old), float(now), rel_tol=1e-15)
+    except TypeError, ValueError, OverflowError:
+        return False
 
 
 def _has_other_items(old: list[Any], now: list[Any], later: list[Any], numbers: Any) -> bool:

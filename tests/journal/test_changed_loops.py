@@ -21,11 +21,13 @@ OTHER_WORK = {
     "a shorter text": ("1,2,3,4", "1,2", "3,4"),
     "a URL": ("/a?page=0&size=2", "/a?page=0&size=4", "/a?page=1&size=4"),
     "another item with a counter": ("c3", "f3", "a4"),
+    "another amount of another type": (0.2, "0.3", "0.4"),
     "another item": ({"to": "ann", "n": 1}, {"to": "bob", "n": 1}, {"to": "cy", "n": 2}),
 }
 SAME_WORK = {
     "a price": ({"month": 1, "cents": 10}, {"month": 1, "cents": 20}, {"month": 2, "cents": 20}),
     "a text with a counter": ("Reminder 1", "Please pay, 1 of 3", "Please pay, 2 of 3"),
+    "a float that is a decimal now": (0.1 + 0.2, "0.3", "0.4"),
     "a host": ("https://old/items/7", "https://new/items/7", "https://new/items/9"),
     "a template": ("Hi Ann, order 5.", "Dear Ann: your order 5!", "Dear Bob: your order 6!"),
     "a cursor": tuple({"after": a, "limit": n} for a, n in (("x", 2), ("x", 4), ("y", 4))),

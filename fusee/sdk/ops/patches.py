@@ -103,6 +103,8 @@ class Patches:
         position, history = machine.next_position, machine.history
         if self._marked.setdefault(patch_id, 0) == position:
             return True
+        if patch_id in self._old_places and self._follows_old_answer(activation, patch_id):
+            return False
         if history is None or not _has_marker(history, position, patch_id):
             if history is not None and self._keeps_old_branch(activation, history, patch_id):
                 return self.take_old_branch(patch_id)
@@ -139,21 +141,31 @@ class Patches:
             self._old_places[patch_id] = _places_of(self._activation, patch_id)
         return False
 
+    def _follows_old_answer(self, activation: Activation, patch_id: str) -> bool:
+        """Return whether this is another place than the first that got False (PA-2).
+
+        A program in another language has chosen its branch before the engine learns of the call.
+        """
+        if is_host() or activation.format_level < FormatLevel.SHARED_PATCHES:
+            return False
+        return self._other_place(activation, patch_id) is not None
+
+    def _other_place(self, activation: Activation, patch_id: str) -> tuple[_Place, _Place] | None:
+        """Return where the stacks of the first call that got False and of this one part."""
+        pairs = zip(self._old_places[patch_id], _places_of(activation, patch_id), strict=False)
+        return next(((old, new) for old, new in pairs if old != new), None)
+
     def _warn_of_second_place(self, activation: Activation, patch_id: str) -> None:
         """Warn unless the answer changes at the first place, as in a loop's next round (PA-2)."""
-        places = _places_of(activation, patch_id)
-        for old, new in zip(self._old_places[patch_id], places, strict=False):
-            if old != new:
-                facts = activation.machine.facts
-                text = (
-                    f"{facts.workflow_id}/{facts.ordinal} took the old branch of patch {patch_id!r}"
-                    f" at {_text_of(old)}, and now takes the new branch at {_text_of(new)};"
-                    " check this run. To give both places one answer,"
-                    f" {worded('call ctx.patched', 'ask about the patch')} once and keep its result"
-                    " in a variable"
-                )
-                activation.take_finding(Finding("split-patch", text, patch_id))
-                return
+        if (places := self._other_place(activation, patch_id)) is not None:
+            facts, (old, new) = activation.machine.facts, map(_text_of, places)
+            text = (
+                f"{facts.workflow_id}/{facts.ordinal} took the old branch of patch {patch_id!r}"
+                f" at {old}, and now takes the new branch at {new}; check this run. To give both"
+                f" places one answer, {worded('call ctx.patched', 'ask about the patch')} once and"
+                " keep its result in a variable"
+            )
+            activation.take_finding(Finding("split-patch", text, patch_id))
 
     def require(self, patch_id: str) -> None:
         """Hold the run if it would take the old branch of a patch, which no longer exists."""

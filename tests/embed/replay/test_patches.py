@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, Query, Signal, WorkflowFailed, workflow
+from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import Patched
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
+from tests.support.run_levels import started_at
 
 go: Signal[None] = Signal[None]("go")
 other: Signal[None] = Signal[None]("other")
@@ -207,8 +209,11 @@ def pay_asking(places):
 
 @pytest.mark.parametrize(("places", "warnings"), [("both", 1), ("helper", 1), ("first", 0)])
 @in_loop
-async def test_a_run_that_gets_both_answers_at_two_places_warns_once(places, warnings, caplog):
-    log = await first_round(pay_asking(""))
+async def test_an_older_run_that_gets_both_answers_at_two_places_warns_once(
+    places, warnings, caplog
+):
+    with started_at(FormatLevel.SHARED_PATCHES - 1):
+        log = await first_round(pay_asking(""))
     for _ in range(2):  # The second engine replays the change of the answer.
         async with opened(pay_asking(places), log=log, strict=False) as world:
             await world.engine.get("bill", "b").signal(go)
@@ -219,6 +224,21 @@ async def test_a_run_that_gets_both_answers_at_two_places_warns_once(places, war
     assert len(said) == warnings
     assert caplog.text.count("[split-patch]") == warnings
     assert all(text.count("test_patches.py:") == 2 for text in said)
+
+
+@pytest.mark.parametrize("places", ["both", "helper"])
+@in_loop
+async def test_a_second_place_follows_the_first_until_the_next_round(places):
+    log = await first_round(pay_asking(""))
+    for _ in range(2):  # The second engine replays the change of the answer.
+        async with opened(pay_asking(places), log=log) as world:
+            run = world.engine.get("bill", "b")
+            await run.signal(go)
+            await world.settle()
+            log, status = world.log, (await run.describe()).status
+            answers = status == "completed" and await run.result()
+
+    assert answers[places == "both" :: 2] == [False, False, True, True]
 
 
 def refunds(is_patched):
