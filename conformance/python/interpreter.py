@@ -183,6 +183,13 @@ class Interpreter:
     def _do_wait(self, it: Json, branch: Branch) -> Any:
         return self._ctx.wait_for(it["signal"], timeout=it.get("timeout"), default=_TIMED_OUT)
 
+    async def _do_offer(self, it: Json, branch: Branch) -> Any:
+        deadline = self._ctx.sleep(it["duration"])
+        await self._execute(it["body"], branch)
+        wait = self._ctx.wait_for(it["signal"])
+        await asyncio.wait([deadline, wait], return_when=asyncio.FIRST_COMPLETED)
+        return "expired" if wait.cancel() else await wait
+
     async def _do_condition(self, it: Json, branch: Branch) -> bool:
         size = len(self._seen) + it["more"]
         try:

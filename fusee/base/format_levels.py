@@ -248,6 +248,14 @@ class FormatLevel(IntEnum):
     """A stored value keeps its meaning when an enum's members or positional fields move."""
     NEWER_VALUES = 9
     """Payloads may have frozen dicts, sentinels and the extra items of a `TypedDict`."""
+    SHARED_PATCHES = 9
+    """Once Python code has taken a patch's old branch, its other places take that branch too."""
+    EXACT_GRAPH_OUTPUTS = 9
+    """The output of a LangGraph graph keeps its tuples and time zones."""
+    RANKED_RACES = 9
+    """A signal wins a race against a timer or a child that has ended after its arrival."""
+    HANDLER_STEP_FAILURES = 9
+    """A run is held if a signal's handler does not catch the failure of a step or a child."""
     MASKED_ATTRIBUTES = 9
     """A credential that is masked in an error's message is masked in its attributes too."""
 

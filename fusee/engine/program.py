@@ -101,6 +101,13 @@ class PendingOp(Protocol):
     cancel_requested: bool
 
 
+class PendingSleep(PendingOp, Protocol):
+    """A pending timer."""
+
+    yields_to: int
+    """If not 0, it is a catch-up: only the signals up to this number come before its end."""
+
+
 class PendingCompletion(PendingOp, Protocol):
     """A pending `ctx.await_completion`."""
 

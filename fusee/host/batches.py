@@ -62,6 +62,7 @@ def next_results(
     else:
         upcoming = _recorded(activation, machine.history, ids, last_id)
     results: list[Result] = []
+    ranks = None if machine.history is None else machine.history.signals_before
     size_bytes, has_enough = 0, machine.has_enough
     room_bytes = _BYTES_MAX
     if not has_enough:
@@ -76,7 +77,10 @@ def next_results(
             or codec.has_tag_key(payload)
         ):
             break
-        results.append(Result(operation, Raw(payload or b"null")))
+        result = Result(operation, Raw(payload or b"null"))
+        if ranks:
+            result.signals = ranks.get(outcome.position, 0)
+        results.append(result)
     return results
 
 

@@ -62,7 +62,7 @@ class FirstTurns:
             return  # A workflow in Python has started it.
         begin = Begin(
             *(run.workflow_id, run.ordinal, started.workflow, started.version),
-            *(started.format_level, decode_headers(started.headers), Recorded()),
+            *(started.format_level, decode_headers(started.headers), Recorded(), started.at_us),
             input=read_members(given)["input"] if given else NO_VALUE,
         )
         if started.attributes:

@@ -20,6 +20,7 @@ from fusee.host.signatures import StepSignature
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes
 from fusee.record.codec.exact import rounded
 from fusee.record.kinds import ChildScheduled
+from fusee.sdk.ops.races import catch_up
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
 
@@ -52,6 +53,18 @@ def _spec_of(codecs: Codecs, name: str = "", pool: str | None = None) -> StepSpe
     spec.result = spec.signature.result_codec
     spec._legacy = spec  # pyright: ignore[reportPrivateUsage]
     return spec
+
+
+def with_catch_ups_last(given: list[commands.AnyCommand]) -> list[commands.AnyCommand]:
+    """Move a turn's catch-ups behind its last wait, which a task of the race may have begun."""
+    ends = (index for index, one in enumerate(given, 1) if type(one) is commands.Wait)
+    end = max(ends, default=0)
+    cancelled = {one.id for one in given[:end] if type(one) is commands.Cancel}
+
+    def is_moved(one: commands.AnyCommand) -> bool:
+        return type(one) is commands.Sleep and one.after_signals > 0 and one.id not in cancelled
+
+    return [*sorted(given[:end], key=is_moved), *given[end:]]
 
 
 class Operations:
@@ -104,6 +117,9 @@ class Operations:
         """Return the handle of any operation but a step. Raises what it raises in Python."""
         context = self._context
         match command:
+            case commands.Sleep() if command.after_signals:
+                op = catch_up(self._activation, command.after_signals)
+                return context.sleep(0) if op is None else op
             case commands.Sleep() if command.until is not None:
                 return context.sleep_until(instant(command.until), name=command.name)
             case commands.Sleep():

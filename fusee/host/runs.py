@@ -29,7 +29,7 @@ from fusee.host.first_turns import FirstTurns
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.messages.terms import NO_VALUE
-from fusee.host.operations import Operations
+from fusee.host.operations import Operations, with_catch_ups_last
 from fusee.host.outcomes import Outcomes
 from fusee.host.recorded import (
     PATCH_LEVEL,
@@ -248,6 +248,7 @@ class HostedRun:
             self.activation.format_level,
             dict(self._context.headers),
             self._times.corrected(recorded_draws(self.activation.machine.history)),
+            self.activation.machine.now_us,
             schedule=scheduled_start(self._context),
         )
         if attributes := self.activation.run_state.facts().attributes:
@@ -571,6 +572,8 @@ class HostedRun:
             self._turn(self._events.pop())  # It puts that event back, and begins with the oldest.
 
     def _apply_all(self, given: list[commands.AnyCommand]) -> None:
+        if self.activation.loop.referee is not None:
+            given = with_catch_ups_last(given)
         for command in given:
             self._site = command.site
             if self._is_stopped():
@@ -644,7 +647,7 @@ class HostedRun:
             if answer is not None and not (answer.hold or self._events):
                 self._apply_early(answer, op.result())
                 return
-        event = events.Result(operation)
+        event = events.Result(operation, signals=op.signals_before)
         if op.kind in BATCHED_KINDS and op.position != PARKED:
             self._batched_id = operation
         if error is not None:
@@ -745,7 +748,10 @@ class HostedRun:
             case commands.Log():
                 getattr(context.log, command.level)("%s", command.text)
             case commands.Diagnose():
-                context.log.diagnose(command.code, command.text, subject=command.subject or None)
+                subject, is_strict = command.subject or None, command.strict
+                context.log.diagnose(
+                    command.code, command.text, subject=subject, is_strict=is_strict
+                )
             case commands.DeferUpdates():
                 context.defer_updates()
             case commands.Unread():

@@ -133,6 +133,8 @@ class History(msgspec.Struct):
     attempts: dict[int, AttemptFailed] = {}
     signals: dict[int, SignalReceived] = {}
     consumed: set[int] = set()
+    signals_before: dict[int, int] = {}
+    """By position, the number of the newest signal when the code got an outcome (SG-14)."""
     wait_ends: dict[int, Completed] = {}
     """By position, how each wait for a signal has ended."""
     closed: Closed | None = None
@@ -326,6 +328,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             if completed is None:
                 raise DamagedJournal(f"{record!r} delivers an outcome that is not recorded")
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
+            if history.signals:
+                _rank(history, record.position)
         case BuildChanged():
             place = history.position_last + 1, len(history.deliveries)
             history.builds.append(BuildSpan(record.build or None, *place))
@@ -486,8 +490,16 @@ def _add_completed(history: History, record: Completed) -> None:
         history.immediate[record.position] = record
     elif record.delivered:
         history.deliveries.append(record)
+        if history.signals:
+            _rank(history, record.position)
     else:
         history.undelivered[record.position] = record
+
+
+def _rank(history: History, position: int) -> None:
+    is_ranked = history.scheduled[position].op != OpKind.STEP
+    if is_ranked and history.started.format_level >= FormatLevel.RANKED_RACES:
+        history.signals_before[position] = next(reversed(history.signals))
 
 
 def size_bytes_in(history: History) -> int:

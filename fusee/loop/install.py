@@ -14,6 +14,7 @@ from fusee.loop.as_completed import AsCompleted
 from fusee.loop.backports import replace_function, replace_method
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set
+from fusee.loop.races import install_races
 from fusee.loop.refusals import install_refusals
 from fusee.loop.shared_objects import install_ownership
 from fusee.loop.shield import install_shield
@@ -26,6 +27,7 @@ def install_run_semantics() -> None:
     """Call this before the first turn of any run. Later calls do nothing."""
     install_ordered_set()
     install_shield()
+    install_races()
     replace_function("as_completed", _as_completed_entry, AsCompleted)
     replace_method(asyncio.TaskGroup, "__aenter__", enter_group)
     replace_method(asyncio.TaskGroup, "__aexit__", exit_group)

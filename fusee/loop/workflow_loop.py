@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from types import AsyncGeneratorType
 
     from fusee.loop.host import LoopHost
+    from fusee.loop.races import Referee
 
 T = TypeVar("T")
 
@@ -72,6 +73,8 @@ class WorkflowLoop(IllegalCalls):
     """Whether the code has received a request to cancel the run."""
     shielded: dict[Future[Any], None] | None = None
     """The unfinished work whose `asyncio.shield` was cancelled since this stopped being None."""
+    referee: Referee | None = None
+    """Set once the run has signals that could win a race."""
     _paused_polls: tuple[CallbackHandle, ...] = ()
 
     def __init__(self, host: LoopHost) -> None:

@@ -68,6 +68,7 @@ from fusee.sdk.ops.children import send_signal
 from fusee.sdk.ops.completion import check_value
 from fusee.sdk.ops.conditions import Conditions
 from fusee.sdk.ops.patches import Patches
+from fusee.sdk.ops.races import RANKED_KINDS, Races
 from fusee.sdk.ops.repeated_updates import IN_REPETITION, withhold
 from fusee.sdk.ops.search import RunAttributes
 from fusee.sdk.ops.signal_handlers import SignalHandlers, deliver_to_handler
@@ -238,6 +239,7 @@ class Activation:
     """Set if the run is that of a schedule."""
     _block: RunBlock | None = None
     _failures: UnawaitedFailures | None = None
+    _races: Races | None = None
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -437,6 +439,9 @@ class Activation:
 
     def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
         """Complete an operation from its record. Return False if the record does not fit."""
+        signals = self.run_state.signals
+        if signals is not None and signals.count and op.kind in RANKED_KINDS:
+            self._rank(op, arrival, signals.count)
         token = replayed_module.set(self._workflow.__module__)
         try:
             op.arrive(arrival)
@@ -449,6 +454,11 @@ class Activation:
         finally:
             replayed_module.reset(token)
         return self.machine.mismatch is None  # The code must not get an error of another class.
+
+    def _rank(self, op: AnyOp, arrival: OpResult, signal_count: int) -> None:
+        if self.format_level >= FormatLevel.RANKED_RACES:
+            races = self.loop.referee = self._races = self._races or Races(self)
+            races.note(op, arrival, signal_count)
 
     def _after_turn(self) -> None:
         """Check whether the code has ended or is stuck, and log errors that were not awaited."""
@@ -490,6 +500,8 @@ class Activation:
         """See `OpOwner.op_failed`."""
         self._failures = self._failures or self._keep(UnawaitedFailures(self._workflow.__module__))
         self._failures.note(op, self.machine.position, is_awaited=is_awaited)
+        if self.signal_handlers is not None and op.kind in (STEP, OpKind.CHILD):
+            self.signal_handlers.failed_calls += 1
 
     def _review_failures(self, failures: UnawaitedFailures) -> None:
         """Add the lost failures to the loop's errors, unless the run fails or is cancelled."""
@@ -714,6 +726,8 @@ class Activation:
         refused = self.loop.evict()
         # Break the reference cycles, so that the run is freed without the garbage collector.
         self.loop.host = DETACHED_HOST
+        if self._races is not None:
+            self.loop.referee = None
         parts, self._parts = self._parts, ()  # A crashed simulated process may evict a run twice.
         for part in parts:
             part.close()

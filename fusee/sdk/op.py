@@ -80,6 +80,10 @@ class Op(OperationFuture[T]):
     """The outcome of a cancelled operation: whether it failed, and its exception or value."""
     _waiters: tuple[WorkflowFuture[None], ...] = ()
     """The calls of `outcome` that wait for `_late`."""
+    signals_before = 0
+    """For a finished sleep, wait or child: how many signals had arrived before its outcome."""
+    yields_to = 0
+    """See `PendingSleep.yields_to`."""
     _had_waiter = False
     """Whether some code has waited for it and has stopped, as for the loser of a race."""
 
@@ -266,6 +270,20 @@ class WaitOp(Op[T]):
             self.signal_number = arrival.number
             if not is_awaited:
                 self.unseen.numbers.add(arrival.number)
+                if self._had_waiter and self.owner.format_level >= FormatLevel.RANKED_RACES:
+                    self._report_if_forgotten()
+
+    def _report_if_forgotten(self) -> None:
+        """Report the loser of a race that has taken the signal for which the code waits anew."""
+        owner: Any = self.owner
+        later = (op for op in owner.pending.values() if type(op) is WaitOp and op.name == self.name)
+        if any(op._callbacks for op in later):
+            owner.run_log.diagnose(
+                "forgotten-wait",
+                "has a wait for signal %r that has lost a race, and has taken the signal for which"
+                " a later wait is waiting; cancel the loser, or keep awaiting it",
+                self.name,
+            )
 
     def _note_read(self, *, takes: bool) -> None:
         # Only within a turn, because a replay does not repeat what a query handler read (J-7).
@@ -400,6 +418,7 @@ class TimerOp:
 
     kind = OpKind.SLEEP
     read_only = False
+    yields_to = 0
 
     def __init__(self, position: int, due_us: int, name: str, fire: Callable[[], None]) -> None:
         self.position = position

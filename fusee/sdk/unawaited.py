@@ -44,7 +44,7 @@ class TrackedOp:
     def warning(self) -> str:
         """Return the warning at the end of the turn, or "" if the code may still await it."""
         op: Any = self._op
-        if op.done() or op._callbacks:
+        if op.done() or op._callbacks or op._had_waiter:
             return ""
         del op
         if self.references() > _REFERENCES:

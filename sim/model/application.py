@@ -155,6 +155,12 @@ class EngineHost:
     def sleep(self, time_us: int) -> Any:
         return self._ctx.sleep(time_us / 1e6) if time_us % 2 else asyncio.sleep(time_us / 1e6)
 
+    def deadline(self, time_us: int) -> Any:
+        return self._ctx.sleep(time_us / 1e6)
+
+    def race(self, wait: Any, deadline: Any) -> Any:
+        return self.first_of([wait, deadline])
+
     def wait_for(self, signal: str, time_us: int) -> Any:
         return self._ctx.wait_for(signal, timeout=time_us / 1e6)
 

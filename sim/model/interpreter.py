@@ -137,6 +137,19 @@ class Interpreter:
         value = await self._host.wait_for(instruction["signal"], instruction["us"])
         return value.rstrip(".")  # Some signals are padded.
 
+    async def _race(self, instruction: Instruction) -> Any:
+        """Set a deadline, do other work, and only then wait for a signal until that deadline."""
+        racers = [self._host.deadline(instruction["deadline_us"])]
+        try:
+            await self._call_step(instruction)
+            wait = self._host.wait_for(instruction["signal"], instruction["us"])
+            racers.append(wait)
+            await self._host.race(wait, racers[0])
+            return (await wait).rstrip(".") if wait.done() else "expired"
+        finally:
+            for racer in racers:
+                racer.cancel()
+
     async def _on_signal(self, instruction: Instruction) -> None:
         """Register a handler that notes each value. Half of those with a body are `async def`."""
         key, body = f"{instruction['n']} got", instruction["body"]

@@ -26,6 +26,7 @@ IDLE_US: Final = 30 * 86_400_000_000
 LEAVES: Final = {
     "step": 8, "sleep": 3, "wait": 5, "tell": 2, "background": 2, "withdraw": 2, "raise": 1,
     "patch": 2, "condition": 3, "child": 4, "stop": 0.5, "completion": 3, "shielded_step": 1.5,
+    "race": 2,
 }  # fmt: skip
 BRANCHES: Final = {
     "group": 3, "timeout": 3, "first": 2, "try": 5, "gather": 3, "shield": 2, "spawn": 2,
@@ -169,6 +170,11 @@ class ProgramGenerator:
 
     def _wait(self, depth: int) -> Instruction:
         return self._new("wait", signal=self._random.choice(SIGNALS), us=self.duration_us())
+
+    def _race(self, depth: int) -> Instruction:
+        signal, plan = self._random.choice(SIGNALS), self._step_plan()
+        times = {"deadline_us": self.duration_us(), "us": self.duration_us()}
+        return self._new("race", signal=signal, plan=plan, **times)
 
     def _on_signal(self, signal: str) -> Instruction:
         """The body runs for each signal, so it has only calls whose labels may occur again."""

@@ -79,8 +79,9 @@ ENTRIES = (
     Diagnostic(
         "unfinished-tasks",
         "The workflow has returned before some of its tasks ended. Their further work and their"
-        " cleanup would be lost. In Python, this concerns only a task that awaits a child, or that"
-        " has not ended 30 s after Fusee cancelled it.",
+        " cleanup would be lost. A task that only sleeps or waits does not count. In Python,"
+        " this concerns only a task that awaits a child, or that has not ended 30 s after Fusee"
+        " cancelled it.",
         "Await or cancel each task before the workflow returns.",
         stops="run",
         is_strict=True,
@@ -93,7 +94,7 @@ ENTRIES = (
         " off.",
         "If a task must finish, put it into a task group or a shield.",
         per="run",
-        languages=("Python", "TypeScript", "Java"),
+        languages=ALL,
     ),
     Diagnostic(
         "abandoned-steps",
@@ -129,7 +130,7 @@ ENTRIES = (
         stops="run",
         is_strict=True,
         per="run",
-        languages=("TypeScript", "Go", "Java"),
+        languages=("Python", "TypeScript", "Go", "Java"),
     ),
     Diagnostic(
         "unreadable-signal",
@@ -156,7 +157,8 @@ ENTRIES = (
         " on without its effect.",
         "Correct the handler, or catch the error in it.",
         stops="run",
-        strict_if="the error is a mistake of the code, such as a `NameError`",
+        strict_if="the error is a mistake of the code, such as a `NameError`, or follows the"
+        " failure of a step or a child",
         languages=ALL,
     ),
     Diagnostic(
@@ -294,8 +296,9 @@ ENTRIES = (
         " differently. Workflow code always gets the copy.",
         "Register the error's type, or give it fields that can be stored.",
         stops="run",
+        strict_if="workflow code reads that field, or makes that test",
         per="workflow",
-        languages=("Go", "Java"),
+        languages=("TypeScript", "Go", "Java"),
     ),
     Diagnostic(
         "unobserved-failure",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
@@ -12,7 +12,7 @@ from fusee.record.kinds import Outcome
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp
+    from fusee.engine.program import PendingOp, PendingSleep
     from fusee.engine.runs.run_state import RunState
 
 
@@ -21,6 +21,10 @@ class SleepHandler(OpHandler):
 
     def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
         """Arm the timer. It fires at once if it is overdue."""
+        if cast("PendingSleep", op).yields_to:
+            run.inbox.insert(0, OpResult(op.position, Outcome.VALUE))
+            core.queue(run)
+            return
         if core.corrections.entries and run.program is not None:
             run.program.update_due(op)
         if op.due_us:

@@ -95,12 +95,16 @@ def signal_before(
     """Return what the code gets now: an outcome that has just left the inbox, or a signal first.
 
     An accepted signal must not stay unread because a timer or a last step ends the run (SG-4,
-    SG-10). If this does not return `arrival`, that is back in the inbox, or its wait has a signal.
+    SG-10, SG-14). If this does not return `arrival`, that is back in the inbox, or its wait has a
+    signal.
     """
     signals = run.signals
     assert signals is not None
     op = program.pending.get(arrival.position)
-    if op is None or arrival.recorded:
+    if op is not None and op.kind is OpKind.SLEEP and op.yields_to:
+        oldest = (signals.unread[name][0].number for name in _readable(signals, program))
+        yields = any(number <= op.yields_to for number in oldest)
+    elif op is None or arrival.recorded:
         yields = False
     elif op.kind is OpKind.WAIT:
         yields = bool(signals.unread.get(op.name))

@@ -63,6 +63,8 @@ class Sleep(Operation, tag="sleep"):
     name: str = ""
     duration: Duration = 0
     until: int | None = None
+    after_signals: int = 0
+    """Makes it a catch-up: it ends once the signals up to this number have reached their waits."""
 
 
 class Wait(Operation, tag="wait"):
@@ -205,6 +207,8 @@ class Diagnose(Command, tag="diagnostic"):
     text: str
     subject: str = ""
     """What tells its occurrences apart, such as a place in the code or a signal's name."""
+    strict: bool = False
+    """The SDK has proof of a wrong result, so this occurrence is an error by default."""
 
 
 class OnSignal(Command, tag="on_signal"):

@@ -54,6 +54,8 @@ class Begin(Delivery, tag="begin"):
     format_level: int
     headers: dict[str, str]
     recorded: Recorded
+    began_at: Time = 0
+    """The time of the run's first turn, which is the same in each replay."""
     input: Raw = NO_VALUE
     schedule: ScheduledStart | None = None
     search: dict[str, Any] = {}
@@ -70,6 +72,8 @@ class Result(Delivery, tag="result"):
     """The timeout of a `wait` has passed."""
     number: int | None = None
     """The number of the signal that a `wait` has got, for the command `unread`."""
+    signals: int = 0
+    """How many signals had arrived before this outcome of a `sleep`, a `wait` or a `child`."""
     asks_classes: bool = False
     """The program should begin its answer with the command `error_classes`."""
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import DecodeError, StepFailed
-from fusee.base.format_levels import call_at_level
+from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.language import is_host
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
@@ -139,6 +139,8 @@ class SignalHandlers:
         self._is_registering = False
         self.number = 0
         """The number of the signal that a handler has got last."""
+        self.failed_calls = 0
+        """How many steps and children have failed since the first handler was registered."""
 
     def close(self) -> None:
         """Drop all handlers, because the run's code has left memory."""
@@ -295,17 +297,20 @@ class SignalHandlers:
             work = result if inspect.iscoroutine(result) else _awaited(result)
             task: WorkflowTask[object] = loop.create_task(work, name=name)
             self.running[task] = False
-            task.add_done_callback(partial(self._note_end, handler))
+            task.add_done_callback(partial(self._note_end, handler, self.failed_calls))
 
-    def _note_end(self, handler: SignalHandler, task: WorkflowTask[object]) -> None:
+    def _note_end(self, handler: SignalHandler, failed: int, task: WorkflowTask[object]) -> None:
         self.running.pop(task, None)
         error = None if task.cancelled() else task.exception()
         if error is not None and not isinstance(error, Evicted):
-            self._log_failure(handler, error)
+            is_judged = self._activation.format_level >= FormatLevel.HANDLER_STEP_FAILURES
+            self._log_failure(handler, error, loses_work=is_judged and self.failed_calls > failed)
 
-    def _log_failure(self, handler: SignalHandler, error: BaseException) -> None:
+    def _log_failure(
+        self, handler: SignalHandler, error: BaseException, *, loses_work: bool = False
+    ) -> None:
         activation, run = self._activation, self._activation.run_state
-        name, is_bug = f"signal {handler.name}", self._is_bug(handler, error)
+        name, is_bug = f"signal {handler.name}", loses_work or self._is_bug(handler, error)
         is_held = activation.machine.policy.stops("signal-handler-failed", is_strict=is_bug)
         # The journal has no outcome of a handler, so a replay cannot tell whether the error is new.
         if activation.machine.replaying and not run.viewing:

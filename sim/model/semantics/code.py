@@ -24,7 +24,7 @@ from sim.model.semantics.tasks import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from sim.model.semantics.events import ChildLinked, Finished, Heartbeat, Started
+    from sim.model.semantics.events import ChildLinked, Finished, Heartbeat, Signalled, Started
 
 TIMERS = ("timer", "wait")
 """The kinds of operation that have no effects, and end at their due time."""
@@ -33,6 +33,10 @@ CLEANUP_LEVEL = 5
 main task has ended, and a handler cannot call `continue_as_new`."""
 LEFTOVERS_LEVEL = 9
 """From this format level on, a return cancels the tasks that only wait."""
+RACES_LEVEL = 9
+"""From this format level on, a signal wins a race against a timer that has ended later."""
+CATCH_UP = "timer 0"
+"""The name of the operation with which a race lets the older signals reach their waits."""
 _OWN_CANCEL = Result(error="StepCancelled")
 """The failure of a run whose main task was cancelled although nothing cancelled the run."""
 
@@ -76,6 +80,8 @@ class Operation(Future):
         self.link: ChildLinked | None = None
         self.end: Finished | None = None
         """The recorded outcome, which the code may not have seen yet."""
+        self.older_signals: list[Signalled] = []
+        """The signals that were unread when the code got the outcome."""
         self._host = host
         self._outcome = Future(host.loop)
         host.pending.append(self)
@@ -140,13 +146,15 @@ class ModelHost:
         recorded: Callable[[str], Result | None],
         allows: Callable[[str, int], bool],
         buffered: Callable[[int], tuple[str, str] | None],
+        unread: list[Signalled],
         *,
         is_on_worker: bool,
     ) -> None:
         """`recorded` looks up the outcome of a call that completes at once, by its name.
 
         `allows` is `old_runs.LaterCalls.allows`. `buffered` returns the name and the value of the
-        signal that a new handler gets after so many unrecorded calls, if there is one.
+        signal that a new handler gets after so many unrecorded calls, if there is one. The run
+        keeps `unread` up to date.
         """
         self.loop = Loop()
         self.pending: list[Operation] = []
@@ -171,6 +179,8 @@ class ModelHost:
         self._recorded = recorded
         self._allows = allows
         self._buffered = buffered
+        self._unread = unread
+        self._ranks_races = started.level >= RACES_LEVEL
         self.signal_handlers: dict[str, Callable[[str], Any]] = {}
         self._signal_tasks: list[Task] = []
         self._cancelled_signal_tasks = 0
@@ -310,6 +320,25 @@ class ModelHost:
     def wait_for(self, signal: str, time_us: int) -> Operation:
         """Wait for a signal, with a timeout."""
         return Operation(self, "wait", f"{signal} {time_us}", signal=signal)
+
+    deadline = sleep
+
+    async def race(self, wait: Operation, deadline: Operation) -> None:
+        """Wait for the earlier of a signal and a deadline, by their arrival."""
+        is_over = deadline.is_done
+        await first_of([wait, deadline])
+        if not (is_over and self._ranks_races) or wait.is_done:
+            return
+        taken = [op.value for op in self.unrecorded if op.name.endswith(" buffered")]
+        awaited = [op.details.get("signal") for op in self.pending]
+        older = (one for one in deadline.older_signals if one in self._unread)
+        if any(one.name in awaited and one.value not in taken for one in older):
+            catch_up = self.sleep(0)
+            catch_up.older_signals = deadline.older_signals
+            try:
+                await first_of([wait, catch_up])
+            finally:
+                catch_up.cancel()
 
     def on_signal(self, signal: str, handler: Callable[[str], Any]) -> None:
         """Register a handler, and give the buffered signals to their handlers."""

@@ -6,7 +6,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.model.interpreter import is_valid
-from sim.model.semantics.code import TIMERS, ModelHost, Operation
+from sim.model.semantics.code import CATCH_UP, TIMERS, ModelHost, Operation
 from sim.model.semantics.control import Control
 from sim.model.semantics.events import (
     AttemptFailed,
@@ -103,6 +103,7 @@ class RunModel:
             self._outcome_of,
             self.later_calls.allows,
             self._buffered_signal,
+            self.unread,
             is_on_worker=is_on_worker,
         )
         self.control = Control()
@@ -371,7 +372,7 @@ class RunModel:
             check_step(op, event, self.calls_of(op), self.started.level < POOLS_LEVEL)
         elif op.kind == "completion":
             check_completion(op, event)
-        elif op.kind in TIMERS:
+        elif op.kind in TIMERS and op.name != CATCH_UP:
             self._check_timer(op, event)
 
     def _on_delivered(self, event: Delivered) -> None:
@@ -382,7 +383,12 @@ class RunModel:
         self._require_calls_recorded()
         require(op in self.host.pending, f"{op.name} is delivered, but no longer pending")
         is_signal = op.kind == "wait" and op.end is not None and not op.end.result.error
-        handled = [] if is_signal or event.is_copy else self._handled()
+        if op.name == CATCH_UP:
+            older = [one.value for one in self._deliverable() if one in op.older_signals]
+            require(event.is_copy or not older, f"a race does not wait for the signals {older}")
+        else:
+            op.older_signals = list(self.unread)
+        handled = [] if is_signal or event.is_copy or op.name == CATCH_UP else self._handled()
         require(not handled, f"{op.name} overtakes signals that have a handler: {handled}")
         assert op.end is not None
         op.deliver(op.end.result)

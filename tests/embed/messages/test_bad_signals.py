@@ -1,5 +1,6 @@
 """No sender can hold a run with a bad signal, but a mistake in a handler does (SG-12, SG-13)."""
 
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -87,3 +88,30 @@ async def test_only_a_mistake_of_the_handler_holds_the_run_live_or_on_replay(nam
     async with opened(counter, log=first.log) as world:
         await world.settle()
         assert (await world.engine.get(counter, "a").describe()).held == held
+
+
+async def book(cents: int) -> None:
+    raise ConnectionError("the database is down")
+
+
+@workflow
+async def account(ctx: Context, catches: bool) -> None:
+    @ctx.on_signal("deposit")
+    async def deposit(cents: int) -> None:
+        with suppress(ConnectionError if catches else ()):
+            await ctx.step(book, cents)
+
+    await ctx.wait_for("end")
+
+
+@pytest.mark.since_level(9, "the failure of a handler's step")
+@pytest.mark.parametrize("catches", [False, True])
+@in_loop
+async def test_a_step_whose_failure_a_handler_does_not_catch_holds_the_run(catches):
+    async with opened(account) as world:
+        run = await world.engine.start(account, "a", catches)
+        await run.signal("deposit", 10)
+        await world.settle()
+
+        held = (await run.describe()).held
+        assert held == (None if catches else "diagnostic:signal-handler-failed")
