@@ -6,7 +6,7 @@ use fusee::operation::{Child, StepCall};
 use fusee::options::Limit;
 use fusee::{Ctx, Error, Level, Payload, Query, RemoteStep, Result, Signal, Update, Workflow};
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{Either, LocalBoxFuture, select};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -147,6 +147,14 @@ impl Branch {
         Ok(Some(match &*it.text("do") {
             "step" | "sleep" | "wait" | "completion" | "child" if !it.has("as") => {
                 self.begin(it).get().await?
+            }
+            "offer" => {
+                let deadline = ctx.sleep("", it.duration("duration"));
+                self.execute(it.get("body")).await?;
+                match select(deadline, ctx.wait_for(signal)).await {
+                    Either::Left((ended, _)) => ended.map(|()| json("expired"))?,
+                    Either::Right((value, _)) => value?,
+                }
             }
             "await" => self.handle(it, "handle").get().await?,
             "outcome" => self.handle(it, "handle").step.take().expect(NO_STEP).outcome().await?,

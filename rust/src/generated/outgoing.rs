@@ -261,6 +261,7 @@ pub fn outcome_command(operation: impl Into<Field>) -> Fields {
 
 impl Fields {
     pub fn after(self, value: impl Into<Field>) -> Self { self.with("after", value) }
+    pub fn after_signals(self, value: impl Into<Field>) -> Self { self.with("after_signals", value) }
     pub fn all_restarts(self, value: impl Into<Field>) -> Self { self.with("all_restarts", value) }
     pub fn at_most_once(self, value: impl Into<Field>) -> Self { self.with("at_most_once", value) }
     pub fn body(self, value: impl Into<Field>) -> Self { self.with("body", value) }
@@ -323,6 +324,7 @@ impl Fields {
     pub fn slow(self, value: impl Into<Field>) -> Self { self.with("slow", value) }
     pub fn step_threads(self, value: impl Into<Field>) -> Self { self.with("step_threads", value) }
     pub fn stopped(self, value: impl Into<Field>) -> Self { self.with("stopped", value) }
+    pub fn strict(self, value: impl Into<Field>) -> Self { self.with("strict", value) }
     pub fn subject(self, value: impl Into<Field>) -> Self { self.with("subject", value) }
     pub fn timeout(self, value: impl Into<Field>) -> Self { self.with("timeout", value) }
     pub fn token(self, value: impl Into<Field>) -> Self { self.with("token", value) }

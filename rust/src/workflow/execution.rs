@@ -2,6 +2,7 @@
 
 use super::messages::Messages;
 use super::polls::{Plan, Polls, Rank};
+use super::races::Races;
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
 use crate::diagnostics::{catch, is_new, log};
@@ -111,6 +112,7 @@ pub(super) struct State {
     last_delivered: u64,
 
     pub messages: Messages,
+    pub races: Races,
     /// The command `continue`, once the input of the next run is fixed.
     pub next: Option<Fields>,
 }
@@ -125,8 +127,8 @@ impl Execution {
         begin.recorded.uuid.reverse();
         begin.recorded.search.reverse();
         let (recorded, accepts_edits) = (take(&mut begin.recorded), begin.format_level >= 7);
-        let search = take(&mut begin.search);
-        let state = RefCell::new(State { recorded, search, accepts_edits, ..State::default() });
+        let (search, races) = (take(&mut begin.search), Races::new(begin));
+        let state = RefCell::new(State { recorded, search, accepts_edits, races, ..State::default() });
         let (last_site, ready, woken) = (Cell::new(workflow.site), RefCell::default(), RefCell::default());
         let execution = Rc::new(Self { number, session, info, last_site, ready, woken, state });
         execution.spawn(Role::Main, None, (workflow.run)(take(&mut begin.input)), workflow.site);
@@ -204,6 +206,7 @@ impl Execution {
     }
 
     fn apply(&self, event: Event) {
+        self.state().races.note(&event);
         match &*event.r#type {
             "result" => self.state().deliver(event),
             "signal" | "update" => self.call_handler(event),
@@ -340,7 +343,7 @@ impl State {
         let operation = event.id.number();
         // After an early turn the host may still run this step again, so only the previous code goes.
         self.steps.remove(&std::mem::replace(&mut self.last_delivered, operation));
-        let Some(id) = self.operations.remove(&operation) else { return };
+        let Some(id) = self.operations.remove(&operation) else { return self.end_catch_up(operation) };
         match event.error {
             Some(error) => self.settle(id, Err(Failure::recorded(&error))),
             None if event.timed_out => {
@@ -374,7 +377,9 @@ impl State {
                 "the workflow ends before its task of {}, whose further work is lost",
                 self.promises[id].site
             );
-            self.warnings.push(("unfinished-tasks", text));
+            let is_work = |id| !matches!(self.promises[&id].kind, "sleep" | "wait" | "condition" | "task");
+            let code = if self.below(*id).any(is_work) { "unfinished-tasks" } else { "cancelled-tasks" };
+            self.warnings.push((code, text));
         }
         self.leave_signals();
         self.commands.push(end);

@@ -188,6 +188,9 @@ impl Handle {
                 state.adopt(id, actor, earlier.is_some_and(|waker| waker.data() == cx.waker().data()));
                 state.pass_interruption(id);
             }
+            if state.races.holds_back(id) {
+                return None;
+            }
             let order = state.promise(id).outcome.as_ref().map(|(order, _)| *order);
             let Some(order) = order.filter(|_| state.granted == Some(id) || state.is_first(id)) else {
                 state.due.extend(order.map(|order| (order, id)));
@@ -195,9 +198,13 @@ impl Handle {
                 return None;
             };
             state.due.remove(&order);
+            if state.hold_back(&self.execution, id, actor) {
+                return None;
+            }
             state.note_ready();
             state.polls.taken = Some(order);
             let promise = state.remove(id)?;
+            state.cancel_catch_ups(actor, &promise);
             _ = self.ended.set(promise.operation());
             self.was_cancelled.set(promise.cancelled_at.is_some());
             let (_, outcome) = promise.outcome?;

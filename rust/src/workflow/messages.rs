@@ -50,7 +50,8 @@ impl<S: 'static> Ctx<S> {
     }
 
     /// Calls a handler for each value of a signal, in a task of its own. The host logs the handler's
-    /// error, and the run goes on. The handler gets buffered signals once the caller waits.
+    /// error, and holds the run if that follows the failure of a step. The handler gets buffered signals
+    /// once the caller waits.
     #[track_caller]
     pub fn on_signal<T: Payload>(&self, signal: Signal<T>, handler: impl AsyncFn(T) -> Result<()> + 'static) {
         let schema = self.execution().state().schema_of::<T>();
@@ -337,6 +338,8 @@ impl State {
         self.settle(id, Ok(value));
         if is_standing {
             self.release(id, false);
+        } else {
+            self.prefer_if_oldest(id, number);
         }
     }
 

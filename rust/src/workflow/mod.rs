@@ -10,6 +10,7 @@ mod map_limit;
 mod messages;
 pub mod operation;
 mod polls;
+mod races;
 mod refusals;
 mod scheduler;
 mod search;

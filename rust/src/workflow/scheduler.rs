@@ -44,6 +44,10 @@ pub(super) struct Promise {
     pub command: Option<(u64, usize)>,
     /// The outcome, with its place among the run's outcomes.
     pub outcome: Option<(u64, Outcome)>,
+    /// How many signals had arrived before that outcome.
+    pub signals_before: u64,
+    /// The turn of that outcome.
+    pub settled_in: u64,
     pub waker: Option<Waker>,
     /// The counter at its first cancellation.
     pub cancelled_at: Option<u64>,
@@ -287,6 +291,8 @@ impl State {
             operation: 0,
             command: None,
             outcome: None,
+            signals_before: 0,
+            settled_in: 0,
             waker: None,
             cancelled_at: None,
             passed_over_at: 0,
@@ -341,7 +347,9 @@ impl State {
         self.conditions.remove(&id);
         self.counter += 1;
         self.untaken.insert((Reverse(self.promises[&id].passed_over_at), self.counter));
-        let (order, promise) = (self.counter, self.promise(id));
+        let (order, arrival) = (self.counter, (self.races.signals_before, self.turns));
+        let promise = self.promise(id);
+        (promise.signals_before, promise.settled_in) = arrival;
         promise.outcome = Some((order, outcome));
         if promise.is_detached {
             self.discard(id);

@@ -70,6 +70,7 @@ final class Wire {
         @JsonProperty("format_level") long formatLevel;
         @JsonProperty("headers") Map<String, String> headers = Map.of();
         @JsonProperty("recorded") Recorded recorded;
+        @JsonProperty("began_at") long beganAt;
         @JsonProperty("input") Json input;
         @JsonProperty("schedule") ScheduledStart schedule;
         @JsonProperty("search") Map<String, Json> search = Map.of();
@@ -78,6 +79,7 @@ final class Wire {
         @JsonProperty("error") Failure error;
         @JsonProperty("timed_out") boolean timedOut;
         @JsonProperty("number") long number;
+        @JsonProperty("signals") long signals;
         @JsonProperty("asks_classes") boolean asksClasses;
         @JsonProperty("name") String name;
         @JsonProperty("handler") long handler;
@@ -395,6 +397,7 @@ final class Wire {
         SleepCommand name(String value) { put("name", value); return this; }
         SleepCommand duration(Duration value) { put("duration", value); return this; }
         SleepCommand until(long value) { put("until", value); return this; }
+        SleepCommand afterSignals(long value) { put("after_signals", value); return this; }
         SleepCommand site(String value) { put("site", value); return this; }
         SleepCommand id(long value) { put("id", value); return this; }
     }
@@ -520,6 +523,7 @@ final class Wire {
         DiagnosticCommand code(String value) { put("code", value); return this; }
         DiagnosticCommand text(String value) { put("text", value); return this; }
         DiagnosticCommand subject(String value) { put("subject", value); return this; }
+        DiagnosticCommand strict(boolean value) { put("strict", value); return this; }
         DiagnosticCommand site(String value) { put("site", value); return this; }
     }
 

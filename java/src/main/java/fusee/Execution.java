@@ -69,11 +69,18 @@ final class Execution {
     /** Whether the run has format level 8, so that the input of a step may hold exceptions. */
     private final boolean passesExceptions;
 
+    /** Whether the run has format level 9, so that the earliest arrival wins a race. */
+    final boolean ranksRaces;
+
+    /** The rank of the outcomes of this turn. */
+    long rank;
+
     /** The command that continues the run as new, once the code has asked for that. */
     Message next;
 
     private List<Message> commands = new ArrayList<>();
     private long lastId;
+    private long signalsBefore; // How many signals had arrived before the newest timer or child.
     private int mapsSinceLastId;
     private long lastSettled;
     private boolean isInTurn;
@@ -85,6 +92,7 @@ final class Execution {
         this.number = number;
         this.acceptsEdits = begin.formatLevel >= 7;
         this.passesExceptions = begin.formatLevel >= 8;
+        this.ranksRaces = begin.formatLevel >= 9;
         var schedule = Optional.ofNullable(begin.schedule)
                 .map(start -> new Context.ScheduledStart(
                         start.name,
@@ -109,6 +117,8 @@ final class Execution {
         }
         this.turn = turn;
         Wire.Event event = turn.event;
+        signalsBefore = Math.max(signalsBefore, event.signals);
+        rank = ranksRaces && event.type.equals("result") && event.number > 0 ? event.number - 1 : signalsBefore;
         switch (event.type) {
             case "check", "query", "validate" -> {
                 onSpareThread(() -> {
@@ -192,8 +202,10 @@ final class Execution {
                             + task.failureText());
         }
         if (!main.fibers.isEmpty() && !turn.message.replaying) {
+            boolean losesWork =
+                    operations.values().stream().anyMatch(task -> task.hasEffects && !task.watchers.isEmpty());
             warn(
-                    succeeds ? "unfinished-tasks" : "cancelled-tasks",
+                    succeeds && losesWork ? "unfinished-tasks" : "cancelled-tasks",
                     "the workflow ends before " + main.fibers.size() + " of its tasks, which wait at " + main.sites()
                             + "; their further work and cleanup is lost, so call get() on each, or cancel() in a finally block");
         }
@@ -275,6 +287,7 @@ final class Execution {
             }
             caller.outcome.lastSignal = null;
             task.id = ++lastId;
+            task.hasEffects = task.signal == null && !(command instanceof Wire.SleepCommand);
             mapsSinceLastId = 0;
             operations.put(task.id, task);
             give(command.put("id", task.id));
@@ -455,6 +468,15 @@ final class Execution {
     void warn(String code, String text) {
         if (!turn.message.replaying) {
             report(code, text);
+        }
+    }
+
+    /** Like {@link #warn}, for a mistake that is certain, and so holds the run by default. */
+    void warnStrictly(String code, String text) {
+        if (!turn.message.replaying && session.hasDiagnostics) {
+            add(new Wire.DiagnosticCommand().code(code).text(text).subject(text).strict(true));
+        } else {
+            warn(code, text);
         }
     }
 

@@ -2,6 +2,7 @@ package fusee;
 
 import java.util.Comparator;
 import java.util.List;
+import java.util.stream.Stream;
 
 /** Some tasks that the current one waits for together. */
 final class Group<T extends Task<?>> {
@@ -31,11 +32,9 @@ final class Group<T extends Task<?>> {
             throw execution.refuse(
                     "a race with a task that an earlier race has cancelled; begin it anew, or use first");
         }
+        catchUp();
         scheduler.waitUntil(tasks, () -> caller.mustStop() || tasks.stream().anyMatch(Task::hasOutcome));
-        T winner = tasks.stream()
-                .filter(Task::hasOutcome)
-                .min(Comparator.comparingLong(task -> task.order))
-                .orElse(null);
+        T winner = earliest();
         if (winner == null || (winner.cancelled == caller.cancelled && caller.mustStop())) {
             throw caller.takeCancellation();
         }
@@ -43,6 +42,29 @@ final class Group<T extends Task<?>> {
             winner.await(); // Its signal counts as read.
         }
         return winner;
+    }
+
+    /** Returns the task whose outcome has arrived first, or null. */
+    private T earliest() {
+        return tasks.stream()
+                .filter(Task::hasOutcome)
+                .min(Comparator.<T>comparingLong(task -> task.rank).thenComparingLong(task -> task.order))
+                .orElse(null);
+    }
+
+    /** Lets the signals that are older than the earliest outcome reach the waits of a race. */
+    private void catchUp() {
+        T best = earliest();
+        if (best == null || best.rank == 0 || caller.cancelled != null || execution.next != null) {
+            return;
+        }
+        if (tasks.stream().anyMatch(task -> !task.hasOutcome() && (task.signal != null || task.scope != null))) {
+            Task<Void> end = execution.begin(new Wire.SleepCommand().afterSignals(best.rank));
+            List<Task<?>> all =
+                    Stream.<Task<?>>concat(tasks.stream(), Stream.of(end)).toList();
+            scheduler.waitUntil(all, () -> end.hasOutcome() || !best.equals(earliest()));
+            end.stop();
+        }
     }
 
     T race() {

@@ -79,7 +79,7 @@ final class Inbox {
             return;
         }
         if (wait.watchers.isEmpty() && waitsFor(wait.signal).anyMatch(other -> !other.watchers.isEmpty())) {
-            execution.warn(
+            execution.warnStrictly(
                     "second-wait",
                     "an earlier wait has taken the signal \"" + wait.signal
                             + "\" that the code awaits; cancel that wait, or use race instead of first");
@@ -90,6 +90,7 @@ final class Inbox {
     private void take(Task<?> wait, Wire.Event signal) {
         unread.put(signal, wait);
         wait.settle(signal);
+        wait.rank = execution.ranksRaces ? signal.number - 1 : 0;
     }
 
     private Stream<Task<?>> waitsFor(String name) {

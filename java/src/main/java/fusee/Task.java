@@ -23,6 +23,8 @@ public sealed class Task<T> permits Child {
     final List<Consumer<Task<?>>> watchers = new ArrayList<>();
     long id; // That of its operation, if it has one.
     long order; // Its place among the run's outcomes, once it has one.
+    long rank; // How many signals had arrived before that outcome.
+    boolean hasEffects; // Its operation is neither a sleep nor a wait.
     Scheduler.Scope scope; // That of a forked function.
     Scheduler.Root root;
     String signal; // The name of the signal that it waits for.
@@ -162,6 +164,7 @@ public sealed class Task<T> permits Child {
     void end(Exception failure) {
         error = failure;
         order = execution.scheduler.nextNumber();
+        rank = execution.rank;
         execution.operations.remove(id);
         if (release != null) {
             release.run();

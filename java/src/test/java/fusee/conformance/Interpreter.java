@@ -145,6 +145,12 @@ final class Interpreter {
                 state.handles.put(it.text("as"), begin(it));
                 yield null;
             }
+            case "offer" -> {
+                Task<Void> deadline = ctx.startSleep("", it.duration("duration"));
+                execute(it.at("body"));
+                Task<?> wait = ctx.startWait(Main.signal(it));
+                yield ctx.race(deadline, wait).equals(wait) ? resultOf(wait) : "expired";
+            }
             case "await" -> resultOf(state.handles.get(it.text("handle")));
             case "outcome" -> json(state.handles.get(it.text("handle")).outcome());
             case "condition" -> {
