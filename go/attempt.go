@@ -59,13 +59,13 @@ type attempt struct {
 }
 
 func (s *session) beginAttempt(m *wire.HostMessage) {
-	a := &attempt{session: s, codec: s.config.Codec, message: m, written: make(chan error, 1)}
+	a := &attempt{session: s, codec: faithful(s.config.Codec), message: m, written: make(chan error, 1)}
 	code := s.pooled[wire.PoolStepFields{Pool: m.Pool, Name: m.Name}]
 	var call stepCall
 	s.turnLock.Lock()
 	a.run = s.runs[m.Run]
 	if a.run != nil {
-		call = a.run.callOf(m.ID)
+		a.codec, call = a.run.codec, a.run.callOf(m.ID)
 		code, a.turns, m.Workflow = call.code, a.run.turns, a.run.info.Workflow
 		if m.Kept {
 			m.Input = call.input

@@ -116,3 +116,12 @@ func (c *Client) sendValue(ctx context.Context, value any, path ...string) error
 	}
 	return c.do(ctx, newRequest("POST", data, path...))
 }
+
+// inputCodec returns the codec for the input of a start. A workflow that takes named arguments is in
+// another language, which refuses null for a list.
+func (c *Client) inputCodec(areNamed bool) Codec {
+	if areNamed {
+		return values.Unwrapped(c.codec)
+	}
+	return c.codec
+}

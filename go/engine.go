@@ -123,7 +123,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Engine{&Client{&s.calls, config.Propagator, config.ContextPropagator, config.Codec}, s}, nil
+	return &Engine{&Client{&s.calls, config.Propagator, config.ContextPropagator, faithful(config.Codec)}, s}, nil
 }
 
 // Close waits for running steps, up to the setting "drain" (10 seconds), and ends the host. Open runs

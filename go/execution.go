@@ -52,6 +52,8 @@ type execution struct {
 	tasks      map[int]*task
 	conditions []*condition
 	lastNumber int
+	signals    int // How many signals had arrived before the newest timer or child.
+	rank       int // That of the outcomes of this turn.
 	main       *root
 	ending     []*root
 
@@ -66,6 +68,7 @@ type execution struct {
 	oldBranches     []string   // The patches whose last answer was false.
 	acceptsEdits    bool       // The run has format level 7, so a deploy may change its limits and empty results.
 	passesErrors    bool       // The run has format level 8, so the input of a step may hold errors.
+	ranksRaces      bool       // The run has format level 9, so the earliest arrival wins a race.
 	isNextCancelled bool       // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
@@ -91,6 +94,9 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		x.info.Schedule = ScheduledStart{start.Name, at, start.IsManual}
 	}
 	x.ctx, x.acceptsEdits, x.passesErrors = &Context{x}, begin.FormatLevel >= 7, begin.FormatLevel >= 8
+	if x.ranksRaces = begin.FormatLevel >= 9; x.ranksRaces {
+		x.codec = faithful(x.codec)
+	}
 	_ = json.Unmarshal(begin.ID, &x.info.ID) // The host has written a string.
 	return x
 }
@@ -122,6 +128,10 @@ func (x *execution) play(turn *wire.HostMessage, event *wire.Event, done chan<- 
 }
 
 func (x *execution) apply(event *wire.Event) {
+	x.signals = max(x.signals, event.Signals)
+	if x.rank = x.signals; x.ranksRaces && event.Type == "result" && event.Number > 0 {
+		x.rank = event.Number - 1
+	}
 	switch event.Type {
 	case "begin":
 		if event.Recorded != nil {
@@ -175,10 +185,16 @@ func (x *execution) leave(hasSucceeded bool) {
 			x.warn("unawaited-failure", "an operation or a task has failed, and the workflow has not called its Get: %v", p.err)
 		}
 	}
-	isLost := func(t *task) bool { return !t.outcome.isCompared }
-	if hasSucceeded && slices.ContainsFunc(slices.Collect(maps.Keys(x.main.tasks)), isLost) {
+	var hasLost, losesWork bool
+	for t := range x.main.tasks {
+		hasLost = hasLost || !t.outcome.isCompared
+		losesWork = losesWork || !t.outcome.isCompared && slices.ContainsFunc(t.awaited, (*promise).isWork)
+	}
+	if hasSucceeded && losesWork {
 		x.warn("unfinished-tasks", "the workflow ends before some of its tasks, whose further work and cleanup is lost;"+
 			" call Get or Cancel on each")
+	} else if hasSucceeded && hasLost {
+		x.warn("cancelled-tasks", "the workflow ends while some of its tasks still wait, so their further code never runs")
 	}
 	if x.next != nil {
 		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
@@ -251,6 +267,8 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	}
 	x.lastID++
 	p.id, x.operations[x.lastID] = x.lastID, p
+	_, isWait := command.(*wire.WaitCommand)
+	p.hasEffects = !isSleep && !isWait
 	command.SetID(p.id)
 	x.give(command)
 	if code != nil {

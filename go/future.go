@@ -16,8 +16,10 @@ import (
 type promise struct {
 	x           *execution
 	root        *root
-	id          int // That of its operation, if it has one.
-	order       int // Its place among the run's outcomes, once it has one.
+	id          int  // That of its operation, if it has one.
+	order       int  // Its place among the run's outcomes, once it has one.
+	rank        int  // How many signals had arrived before that outcome.
+	hasEffects  bool // Its operation is neither a sleep nor a wait.
 	value       json.RawMessage
 	err         error
 	isCancelled bool
@@ -39,9 +41,11 @@ type watcher struct {
 
 func (p *promise) isDone() bool { return p.order > 0 }
 
+func (p *promise) isWork() bool { return p.hasEffects && !p.isDone() }
+
 func (p *promise) settle(err error) {
 	x := p.x
-	p.err, p.order = err, x.nextNumber()
+	p.err, p.order, p.rank = err, x.nextNumber(), x.rank
 	delete(x.operations, p.id)
 	if p.release != nil {
 		p.release()
@@ -184,7 +188,7 @@ func startTask[T any](x *execution, code func(*Context) (T, error)) *Future[T] {
 }
 
 // First waits for the earliest outcome of some futures, and returns its index and its error. The
-// others go on. If the caller is cancelled first, it returns -1 and [ErrCancelled].
+// others go on. A signal counts from its arrival, even if its wait has begun later. If the caller is cancelled first, it returns -1 and [ErrCancelled].
 func First(ctx *Context, futures ...AnyFuture) (int, error) {
 	x := ctx.act()
 	return x.first(promisesOf(x, futures))
@@ -223,23 +227,44 @@ func (x *execution) first(promises []*promise) (int, error) {
 		x.refuse("a race with a future that an earlier Race has cancelled; begin it anew, or use First")
 	}
 	t := x.current
+	x.catchUp(promises)
 	x.waitUntil(promises, nil, func() bool {
 		return t.interruption() != nil || slices.ContainsFunc(promises, (*promise).isDone)
 	})
-	winner := -1
-	for i, p := range promises {
+	winner := earliest(promises)
+	for _, p := range promises {
 		p.isCompared = true
 		for _, below := range p.tasks {
 			below.outcome.isCompared = true
-		}
-		if p.isDone() && (winner < 0 || p.order < promises[winner].order) {
-			winner = i
 		}
 	}
 	if winner < 0 || promises[winner].isCancelled && t.interruption() != nil {
 		return -1, t.takeInterruption()
 	}
 	return winner, promises[winner].await()
+}
+
+// earliest returns the index of the outcome that has arrived first, or -1.
+func earliest(promises []*promise) int {
+	best := -1
+	for i, p := range promises {
+		if p.isDone() && (best < 0 || cmp.Or(p.rank-promises[best].rank, p.order-promises[best].order) < 0) {
+			best = i
+		}
+	}
+	return best
+}
+
+// catchUp lets the signals that are older than the earliest outcome reach the waits of a race.
+func (x *execution) catchUp(promises []*promise) {
+	best := earliest(promises)
+	mayTakeSignal := func(p *promise) bool { return !p.isDone() && (p.signal != "" || p.tasks != nil) }
+	if best < 0 || promises[best].rank == 0 || x.current.cancelled != nil || !slices.ContainsFunc(promises, mayTakeSignal) {
+		return
+	}
+	p := x.begin(&wire.SleepCommand{AfterSignals: promises[best].rank}, nil)
+	x.waitUntil(append(slices.Clip(promises), p), nil, func() bool { return p.isDone() || earliest(promises) != best })
+	p.cancel(cancellation("", "the race is decided"))
 }
 
 // stopAll cancels the promises that no cancellation has reached, and waits for the end of all.

@@ -63,7 +63,7 @@ func Connect(config ClientConfig) (*Client, error) {
 	}
 	// A redirect would turn a POST into a GET, whose success means nothing.
 	t.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{t, config.Propagator, config.ContextPropagator, config.Codec}, nil
+	return &Client{t, config.Propagator, config.ContextPropagator, faithful(config.Codec)}, nil
 }
 
 var sharedConnections = &http.Transport{

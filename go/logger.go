@@ -26,6 +26,15 @@ func (x *execution) warn(code, format string, args ...any) {
 	}
 }
 
+// warnStrictly is like warn, for a mistake that is certain, and so holds the run by default.
+func (x *execution) warnStrictly(code, format string, args ...any) {
+	if !x.session.hasDiagnostics {
+		x.warn(code, format, args...)
+		return
+	}
+	x.commands = append(x.commands, &wire.DiagnosticCommand{Code: code, Text: fmt.Sprintf(format, args...), Strict: true})
+}
+
 type quietHandler struct {
 	slog.Handler
 	x *execution

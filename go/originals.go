@@ -30,7 +30,7 @@ func (e *Error) compare(call, remedy string, matches func(error) bool) {
 	recorded := *e
 	recorded.original = nil
 	if answer := matches(&recorded); answer != matches(e.original) && e.run.owner.Load() == goroutineID() && !e.run.isAnswering() {
-		e.run.warn("inexact-error-copy", "%s answers differently for the recorded copy of a step's error than for the"+
+		e.run.warnStrictly("inexact-error-copy", "%s answers differently for the recorded copy of a step's error than for the"+
 			" original; %s, or inspect the error in the step (it is %v at %s)", call, remedy, answer, callSite())
 	}
 }

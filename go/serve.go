@@ -31,7 +31,7 @@ func (e *Engine) Serve(ctx context.Context, config ServeConfig) error {
 	message := &wire.ServeMessage{Pools: added.pools, Steps: []string{}, Slots: cmp.Or(config.Slots, 1)}
 	for _, d := range config.Steps {
 		_, isListed := added.steps[d.fields.Name]
-		code, err := d.codeFor(s.config.Codec, isListed)
+		code, err := d.codeFor(faithful(s.config.Codec), isListed)
 		if err != nil {
 			return err
 		}

@@ -293,7 +293,7 @@ func (s *session) definitionOf(info Info) Definition {
 
 // checkStart answers the check of a workflow's input.
 func (s *session) checkStart(d Definition, input json.RawMessage) *wire.AnswerCommand {
-	return answerOf(func() (json.RawMessage, error) { return d.check(s.config.Codec, input) })
+	return answerOf(func() (json.RawMessage, error) { return d.check(faithful(s.config.Codec), input) })
 }
 
 // fits reports whether each version of a workflow takes an input as it is. The host then need not ask.

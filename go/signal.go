@@ -28,7 +28,9 @@ func (s Signal[T]) StartWait(ctx *Context, timeout time.Duration) *Future[T] {
 	var p *promise
 	if left := x.putBack[name]; len(left) > 0 && x.next == nil && x.current.interruption() == nil {
 		p, x.putBack[name] = &promise{x: x, value: left[0].Value, signalNumber: left[0].Number}, left[1:]
-		p.settle(nil)
+		if p.settle(nil); x.ranksRaces {
+			p.rank = p.signalNumber - 1
+		}
 	} else {
 		command := &wire.WaitCommand{Name: name, Schema: schemaOf[T](x, name)}
 		if timeout != Forever {
@@ -41,7 +43,7 @@ func (s Signal[T]) StartWait(ctx *Context, timeout time.Duration) *Future[T] {
 }
 
 // Handle has a function called for each value, in a task of its own. The host logs its error, and
-// the run goes on. It gets buffered signals once the caller waits.
+// holds the run if that follows the failure of a step. It gets buffered signals once the caller waits.
 func (s Signal[T]) Handle(ctx *Context, handler func(*Context, T) error) {
 	x, name := ctx.act(), string(s)
 	x.give(&wire.OnSignalCommand{Name: name, Schema: schemaOf[T](x, name)})

@@ -106,7 +106,7 @@ func (w Workflow[I, O]) start(
 		o.OnConflict = cmp.Or(o.OnConflict, OnConflictUseExisting)
 	}
 	o.Headers = c.headersOf(ctx, o.Headers)
-	data, err := encoded(values.EncodeInput(c.codec, input, c.inputReport(o.NamedArguments)))
+	data, err := encoded(values.EncodeInput(c.inputCodec(o.NamedArguments), input, c.inputReport(o.NamedArguments)))
 	if err := cmp.Or(err, checkID(body.ID), toWire(&body.StartOptions, o)); err != nil {
 		return nil, nil, err
 	}

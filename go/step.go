@@ -98,6 +98,9 @@ func encodeResult[O any](codec Codec, output O, a *attempt) (data json.RawMessag
 			err = unstorable{errorf(ErrEncode, "the codec or a method of %T has panicked: %v", output, recovered)}
 		}
 	}()
+	if m := a.message; m != nil && m.Run == 0 && !m.Hosted { // Python refuses null for a list.
+		codec = values.Unwrapped(codec)
+	}
 	if data, err = values.Encode(codec, output, a.reportLoss); err != nil {
 		return nil, unstorable{errorf(ErrEncode, "%v", err)}
 	}

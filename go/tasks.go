@@ -23,8 +23,9 @@ type task struct {
 	resume    chan struct{} // It is nil until the task has begun.
 	goroutine uint64
 	isReady   bool
-	cancelled error // Its newest cancellation.
-	unseen    error // That cancellation, until a call has returned it.
+	awaited   []*promise // What it waits for now.
+	cancelled error      // Its newest cancellation.
+	unseen    error      // That cancellation, until a call has returned it.
 }
 
 // A root is the workflow's function or one call of a handler, with the tasks that it has started.
@@ -242,6 +243,7 @@ func (x *execution) waitUntil(promises []*promise, onEnd func(*promise), isOver 
 	}
 	t := x.current
 	watcher := &watcher{t, onEnd}
+	t.awaited = promises
 	for _, p := range promises {
 		p.watchers = append(p.watchers, watcher)
 	}
@@ -254,6 +256,7 @@ func (x *execution) waitUntil(promises []*promise, onEnd func(*promise), isOver 
 		}
 	}
 	remove()
+	t.awaited = nil
 	for _, p := range promises {
 		if i := slices.Index(p.watchers, watcher); i >= 0 {
 			p.watchers = slices.Delete(p.watchers, i, i+1)

@@ -29,9 +29,11 @@ type Codec interface {
 	Unmarshal(data []byte, target any) error
 }
 
-// StandardCodec returns the codec that writes values as encoding/json does, so that a nil slice or
-// map stays nil. Your own codec can pass it the types that need nothing special.
+// StandardCodec returns the codec that writes values as encoding/json does. Your own codec can pass it the types that need nothing special.
 func StandardCodec() Codec { return values.Standard{} }
+
+// faithful returns the form of a configured codec that all but the runs below format level 9 use.
+func faithful(codec Codec) Codec { return values.Faithful{Codec: codec} }
 
 // Forever is the timeout of a wait that has none, and the retention of runs that are never deleted.
 const Forever time.Duration = math.MaxInt64

@@ -79,7 +79,7 @@ func Work(ctx context.Context, config WorkerConfig) error {
 		return errorf(ErrConfig, "a step worker needs Steps")
 	}
 	for _, d := range config.Steps {
-		code, err := d.codeFor(config.Codec, codes[d.fields] != nil)
+		code, err := d.codeFor(faithful(config.Codec), codes[d.fields] != nil)
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 
 	"fusee.invalid/fusee"
 	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -92,7 +93,7 @@ func open(t testing.TB, config fusee.Config, faults Faults) *Engine {
 	if faults.DeathsMax != 0 {
 		fields.DeathsMax = faults.DeathsMax
 	}
-	e := &Engine{codec: config.Codec}
+	e := &Engine{codec: values.Faithful{Codec: config.Codec}}
 	e.host = &bridge.Test{Stub: e.stubOf, Prepare: func(m *wire.OpenMessage) {
 		m.Dir, m.Simulation = ":memory:", &wire.SimulationFields{Faults: fields}
 		m.Features = append(m.Features, "simulation")

@@ -104,6 +104,16 @@ func (b branch) do(it fields) (value, error) {
 			return b.begin(it).get()
 		}
 		b.handles[it.text("as")] = b.begin(it)
+	case "offer":
+		deadline := ctx.StartSleep("", it.duration("duration"))
+		if err := b.block(it, "body"); err != nil {
+			return nil, err
+		}
+		wait := signal.StartWait(ctx, fusee.Forever)
+		if winner, err := fusee.Race(ctx, deadline, wait); winner != 1 {
+			return jsonOf("expired"), err
+		}
+		return wait.Get()
 	case "await":
 		h := b.handles[it.text("handle")]
 		defer h.cancel() // In Python, the cancellation of a task reaches what it awaits.

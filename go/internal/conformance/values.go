@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/hex"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +23,7 @@ var converters = map[string]func(*fusee.Context, fields) (string, error){
 		func(text string) fusee.Duration { return fusee.Duration(must(time.ParseDuration(text + "ms"))) },
 		func(d fusee.Duration) string { return show(time.Duration(d).Milliseconds()) }),
 	"list": converter(
-		func(text string) []string { return slices.Collect(strings.FieldsSeq(text)) }, // An empty one is nil.
+		func(text string) []string { return strings.Fields(text) },
 		func(words []string) string { return strings.Join(words, " ") }),
 }
 

@@ -33,6 +33,7 @@ func (Standard) Unmarshal(data []byte, target any) error {
 }
 
 func isCustom(c Codec) bool {
+	c = Unwrapped(c)
 	_, isStandard := c.(Standard)
 	return c != nil && !isStandard
 }
@@ -45,7 +46,7 @@ func encodeCustom(c Codec, v reflect.Value, report Report) (json.RawMessage, err
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, data); err != nil {
-		return nil, fmt.Errorf("the codec %T must write JSON: %w", c, err)
+		return nil, fmt.Errorf("the codec %T must write JSON: %w", Unwrapped(c), err)
 	}
 	if err := scan(data); err != nil {
 		return nil, err

@@ -439,6 +439,7 @@ type Event struct {
 	FormatLevel int                        `json:"format_level,omitzero"`
 	Headers     map[string]string          `json:"headers,omitzero"`
 	Recorded    *Recorded                  `json:"recorded,omitzero"`
+	BeganAt     int64                      `json:"began_at,omitzero"`
 	Input       json.RawMessage            `json:"input,omitzero"`
 	Schedule    *ScheduledStart            `json:"schedule,omitzero"`
 	Search      map[string]json.RawMessage `json:"search,omitzero"`
@@ -447,6 +448,7 @@ type Event struct {
 	Error       *Error                     `json:"error,omitzero"`
 	TimedOut    bool                       `json:"timed_out,omitzero"`
 	Number      int                        `json:"number,omitzero"`
+	Signals     int                        `json:"signals,omitzero"`
 	AsksClasses bool                       `json:"asks_classes,omitzero"`
 	Name        string                     `json:"name,omitzero"`
 	Handler     int                        `json:"handler,omitzero"`
@@ -589,12 +591,13 @@ func (m *StepCommand) SetID(value int) {
 
 // Sleeps for a duration, or until a time.
 type SleepCommand struct {
-	Type     tagOfSleepCommand `json:"type"`
-	Name     string            `json:"name,omitzero"`
-	Duration string            `json:"duration,omitzero"`
-	Until    *int              `json:"until,omitzero"`
-	Site     string            `json:"site,omitzero"`
-	ID       int               `json:"id"`
+	Type         tagOfSleepCommand `json:"type"`
+	Name         string            `json:"name,omitzero"`
+	Duration     string            `json:"duration,omitzero"`
+	Until        *int              `json:"until,omitzero"`
+	AfterSignals int               `json:"after_signals,omitzero"`
+	Site         string            `json:"site,omitzero"`
+	ID           int               `json:"id"`
 }
 
 type tagOfSleepCommand struct{}
@@ -926,6 +929,7 @@ type DiagnosticCommand struct {
 	Code    string                 `json:"code"`
 	Text    string                 `json:"text"`
 	Subject string                 `json:"subject,omitzero"`
+	Strict  bool                   `json:"strict,omitzero"`
 	Site    string                 `json:"site,omitzero"`
 }
 
