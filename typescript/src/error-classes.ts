@@ -6,6 +6,7 @@
  */
 
 import { diagnoseDefinition } from "./diagnostics.js";
+import { hasInstanceOrCopy } from "./error-copies.js";
 import * as errors from "./errors.js";
 import { builtinOf, prototypesOf } from "./realms.js";
 import { shared } from "./shared.js";
@@ -32,7 +33,7 @@ const hasInstance = shared(
     function (this: ErrorClass, value: unknown): boolean {
       if (ordinaryHasInstance.call(this, value)) return true;
       const identity = identities.get(this.prototype);
-      if (identity === undefined) return false;
+      if (identity === undefined) return hasInstanceOrCopy.call(this, value);
       return prototypesOf(value).some((prototype) => identities.get(prototype) === identity);
     },
 );
@@ -41,7 +42,8 @@ const hasInstance = shared(
 function identify(errorClass: ErrorClass, identity: string): void {
   if (builtinOf(errorClass.prototype)) return;
   if (!identities.has(errorClass.prototype)) identities.set(errorClass.prototype, identity);
-  if (errorClass[Symbol.hasInstance] !== ordinaryHasInstance) return;
+  const own: unknown = errorClass[Symbol.hasInstance];
+  if (own !== ordinaryHasInstance && own !== hasInstanceOrCopy) return;
   Reflect.defineProperty(errorClass, Symbol.hasInstance, {
     value: hasInstance,
     writable: true,

@@ -7,6 +7,7 @@ import {
   registeredNameOf,
   standardClass,
 } from "./error-classes.js";
+import { completeCopy, lineageOf, plainPartOf } from "./error-copies.js";
 import { FuseeError } from "./errors.js";
 import { ERROR_BASES } from "./generated/errors.js";
 import { explainPrivateFields, inherited, privateGetters } from "./private-fields.js";
@@ -48,6 +49,8 @@ const CLASSES_MAX = 100;
 const TEXT_MAX = 16_384;
 /** The field that names the nearest known base of a class that is not known itself. */
 const BASE = "$base";
+/** For an unregistered class: the field with the names of its classes, and that with the paths of what is left out. */
+const [LINEAGE, LOST] = ["$classes", "$lost"];
 /** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
 const DATA_MARK = "\nData: ";
 /** In such a traceback, this line before the fields stands for `exact`. */
@@ -86,7 +89,7 @@ function partOf(thrown: unknown, depth: number, room: Room): Failure {
   try {
     if (isError(thrown)) return recorded(thrown, depth, room);
     const isRecord = typeof thrown === "object" && thrown !== null && !(Symbol.iterator in thrown);
-    const data = isRecord ? fieldsOf(thrown, false, room.bytes) : undefined;
+    const data = isRecord ? fieldsOf(thrown, false, room) : undefined;
     return { type: "Error", message: shortened(describe(thrown)), data };
   } catch {
     return { type: "Error", message: "an error whose name, message or cause cannot be read" };
@@ -102,15 +105,20 @@ function recorded(thrown: Error, depth: number, room: Room): Failure {
   const hasStack = thrown.stack !== undefined && (!room.isReplayed || copies.has(thrown));
   let stack = hasStack ? shortened(thrown.stack) : undefined;
   if (hasOneRoom) stack &&= Buffer.from(stack).toString("utf8", 0, room.bytes / 2);
-  const data = fieldsOf(thrown, isRegistered, room.bytes - (hasOneRoom ? sizeOf([stack]) : 0));
+  const lineage = known === undefined && !room.isReplayed ? lineageOf(thrown) : [];
+  const hasLineage = lineage.length > 0 && !standardClass(lineage[0] as string);
+  const bytes =
+    room.bytes - (hasOneRoom ? sizeOf([stack]) : 0) - (hasLineage ? sizeOf(lineage) : 0);
+  const data = fieldsOf(thrown, isRegistered, { ...room, bytes });
+  if (hasLineage) data[LINEAGE] = lineage;
   if (base !== undefined && base !== type) data[BASE] = base;
   if (thrown.name !== type) data.name = shortened(thrown.name);
   if (isAggregateError(thrown) && Array.isArray(thrown.errors)) {
     const kept = thrown.errors.slice(0, depth < CAUSES_MAX ? room.members : 0);
     room.members -= kept.length;
     const members = Array.from(kept, (one) => partOf(one, depth + 1, room));
-    const bytes = room.bytes - sizeOf([stack, data]);
-    data.errors = fitted(members, thrown.errors.length, bytes) as unknown as Json;
+    const left = room.bytes - sizeOf([stack, data]);
+    data.errors = fitted(members, thrown.errors.length, left) as unknown as Json;
   }
   const hasCause = thrown.cause !== undefined && depth < CAUSES_MAX;
   const hasData = Object.keys(data).length > 0;
@@ -155,9 +163,10 @@ function describe(thrown: unknown): string {
   }
 }
 
-/** The errors of libraries often hold a request with its credentials, so they keep only scalars. */
-function fieldsOf(error: object, isRegistered: boolean, bytes: number): Record<string, Json> {
+/** The errors of libraries often hold a request with its credentials, so they keep only plain data. */
+function fieldsOf(error: object, isRegistered: boolean, room: Room): Record<string, Json> {
   const fields: Record<string, Json> = {};
+  const lost: string[][] = [];
   const getters = isRegistered
     ? privateGetters(error).filter((name) => !CREDENTIAL.test(name))
     : [];
@@ -165,15 +174,16 @@ function fieldsOf(error: object, isRegistered: boolean, bytes: number): Record<s
     if (["name", "message", "stack", "cause", "__proto__"].includes(name)) continue;
     try {
       const value: unknown = Reflect.get(error, name);
-      const isScalar = typeof value !== "object" || value === null;
-      if (!isRegistered && (!isScalar || maybeCredential(name, value))) continue;
-      fields[name.toWellFormed()] = encode(value);
+      const isLeftOut = room.isReplayed && typeof value === "object" && value !== null;
+      if (!isRegistered && isLeftOut) continue;
+      const kept = isRegistered ? value : plainPartOf(value, [name], lost, maybeCredential);
+      if (kept !== undefined || value === undefined) fields[name.toWellFormed()] = encode(kept);
     } catch {
-      // A field that cannot be stored must not hide the error itself.
+      lost.push([name]); // A field that cannot be stored must not hide the error itself.
     }
   }
   // The largest fields go first, so that a response's body does not displace its status.
-  let excess = sizeOf(fields) - bytes;
+  let excess = sizeOf(fields) + (lost.length > 0 ? sizeOf({ [LOST]: lost }) : 0) - room.bytes;
   const sizes = Object.entries(fields).map(([name, json]) => ({
     name,
     size: sizeOf(name) + sizeOf(json),
@@ -181,8 +191,10 @@ function fieldsOf(error: object, isRegistered: boolean, bytes: number): Record<s
   for (const { name, size } of sizes.sort((a, b) => b.size - a.size)) {
     if (excess <= 0) break;
     delete fields[name];
-    excess -= size;
+    lost.push([name]);
+    excess -= size - sizeOf([name]);
   }
+  if (lost.length > 0 && !room.isReplayed) fields[LOST] = lost.map((path) => path.map(shortened));
   return fields;
 }
 
@@ -215,11 +227,20 @@ export function withoutFrames<T extends Error>(error: T): T {
   return error;
 }
 
-/** Returns a copy of a recorded error. It does not call the constructor of the error's class. */
-export function errorOf(failure: Failure): Error {
+/**
+ * Returns a copy of a recorded error. It does not call the constructor of the error's class.
+ *
+ * With `isFormer`, the copy is the one that release 0.6.0 makes, which may yet replay the run.
+ */
+export function errorOf(failure: Failure, isFormer = false): Error {
   const { type, message, stack, data, cause } = withoutTraceback(failure);
-  const error = new Error(message, cause ? { cause: errorOf(cause) } : undefined);
-  const { [BASE]: base, ...fields } = (data ?? {}) as Record<string, Json>;
+  const error = new Error(message, cause ? { cause: errorOf(cause, isFormer) } : undefined);
+  const {
+    [BASE]: base,
+    [LINEAGE]: lineage,
+    [LOST]: lost,
+    ...fields
+  } = (data ?? {}) as Record<string, Json>;
   const classOf = (name: string) => registeredClass(name) ?? standardClass(name);
   // A subclass that sets no name has the type "Error".
   const className =
@@ -235,12 +256,18 @@ export function errorOf(failure: Failure): Error {
   const members = inherited(error);
   for (const [name, value] of Object.entries(fields)) {
     if (name === "errors" && isAggregateError(error)) {
-      define(name, (value as unknown as Failure[]).map(errorOf), false);
+      define(
+        name,
+        (value as unknown as Failure[]).map((one) => errorOf(one, isFormer)),
+        false,
+      );
     } else {
       define(name, decode(value), name !== "name" && !members.get(name)?.get);
     }
   }
   if (registeredClass(className)) explainPrivateFields(error);
+  if (!isFormer)
+    completeCopy(error, lineage as string[] | undefined, lost as string[][] | undefined);
   copies.add(error);
   return error;
 }

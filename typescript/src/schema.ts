@@ -3,7 +3,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { isPromise } from "node:util/types";
 import { PayloadMismatch } from "./errors.js";
-import { decode, encode, encodeStepInput, type Json, segment } from "./values.js";
+import { decode, encode, encodeWithErrors, type Json, segment } from "./values.js";
+import { withPlainGlobals } from "./workflow/globals.js";
 
 const ISSUES_MAX = 20;
 /** How many defaults of one value are tried one by one. Each trial checks the whole value. */
@@ -27,7 +28,8 @@ export interface Schema<T> {
 /** Returns what the schema makes of a value, or throws a `PayloadMismatch` that names the field. */
 export function check<T>(schema: Schema<T> | undefined, value: unknown, where: string): T {
   if (schema === undefined) return value as T;
-  const verdict = schema["~standard"].validate(value);
+  // A replay does not repeat each check, so a default that a schema draws must not be the run's.
+  const verdict = withPlainGlobals(() => schema["~standard"].validate(value));
   if (isPromise(verdict)) {
     verdict.catch(() => {});
     throw new TypeError(`the schema of ${where} is asynchronous; do that check in a step`);
@@ -108,7 +110,7 @@ export function withDrawnDefaults(
     const again = gaps.length > 0 && check(schema, decode(json), "");
     if (gaps.every((path) => isDeepStrictEqual(at(result, path), at(again, path)))) return json;
     const full = withDefaults(schema, value, result);
-    return full === value ? json : encodeStepInput(full, "value");
+    return full === value ? json : encodeWithErrors(full, "value");
   } catch {
     onRefusal();
     return json; // The receiver reports the refusal.

@@ -8,11 +8,12 @@
  */
 
 import { types } from "node:util";
+import { aiResultOf, builtInReaderOf, cutTextName, typedArrayName } from "./built-in-classes.js";
 import { readerOf, registrationOf, writers } from "./converters.js";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
 import { errorOf, type Failure, passedFailureOf } from "./failures.js";
 import { type LossReporter, lossOfArrayClass, lossOfMethod, lossOfProperties } from "./losses.js";
-import { builtinOf, isError, isPlainDate } from "./realms.js";
+import { builtinOf, isError, isPlainDate, prototypesOf } from "./realms.js";
 
 /** What `JSON.parse` can return. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
@@ -38,7 +39,7 @@ let characters = 0;
 let hasConverted = false;
 /** What the copy of the present `encode` lacks. */
 let losses: readonly string[] | undefined;
-/** Whether the present `encode` is that of a step's input. */
+/** Whether the present `encode` is that of a step's input, or of a result. */
 let takesErrors = false;
 /** Whether the caller is inside `withFormerRules`. */
 let isFormer = false;
@@ -76,7 +77,7 @@ export function encode(value: unknown, where = "value", reporter?: LossReporter)
 }
 
 /** Like `encode`, but the value may hold errors. */
-export function encodeStepInput(value: unknown, where: string, reporter?: LossReporter): Json {
+export function encodeWithErrors(value: unknown, where: string, reporter?: LossReporter): Json {
   takesErrors = true;
   try {
     return encode(value, where, reporter);
@@ -109,7 +110,7 @@ export function encodeOption(value: unknown, where: string): Json {
   if ((typeof value === "number" || types.isDate(value)) && !Number.isFinite(Number(value))) {
     throw new EncodeError(`cannot store ${where}: it is ${value}`);
   }
-  const json = encode(value, where);
+  const json = encode(typeof value === "string" ? value.toWellFormed() : value, where);
   if (hasConverted) throw new EncodeError(`cannot store ${where}: pass a number or a string`);
   return json;
 }
@@ -151,7 +152,11 @@ function checkedText(text: string): string {
 }
 
 function lower(value: unknown, parents: object[], depth: number): Json {
-  if (typeof value === "string") return checkedText(value);
+  if (typeof value === "string") {
+    return value.isWellFormed() || isFormer
+      ? checkedText(value)
+      : tag("class", cutTextName(value), checkedText(value.toWellFormed()));
+  }
   count(2);
   switch (typeof value) {
     case "boolean":
@@ -286,6 +291,11 @@ function lowerInstance(
     count((value as Uint8Array).length);
     return tag(name, Buffer.from(value as Uint8Array).toString("base64"));
   }
+  const arrayName = !isFormer && typedArrayName(builtin);
+  if (arrayName) {
+    const items = Array.from(value as Iterable<unknown>, (item, at) => child(item, at, 3, ""));
+    return tag("class", arrayName, items);
+  }
   if (builtin === "Set" || builtin === "Map") note(lossOfProperties(value, builtin));
   if (builtin === "Set") {
     const items = Array.from(value as Set<unknown>, (item, at) => child(item, at, 3, ".values()"));
@@ -304,6 +314,8 @@ function lowerInstance(
     const name = prototype.constructor?.name || "a class";
     throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
   }
+  const fields = aiResultOf(value, prototypesOf(value));
+  if (fields) return lowerFields(fields, parents, depth);
   // A minified library, such as Prisma's Decimal, has its real name only in this property.
   const label = Object.getOwnPropertyDescriptor(prototype, Symbol.toStringTag)?.value;
   const name = String(label || value.constructor?.name || "UnnamedClass");
@@ -420,6 +432,8 @@ function decodeTag(parts: unknown): unknown {
 }
 
 function instanceOf(name: string, stored: unknown): unknown {
+  const builtIn = builtInReaderOf(name);
+  if (builtIn) return builtIn(stored);
   const converter = readerOf(name);
   let problem = "is missing; call registerConverter with that name";
   try {

@@ -71,19 +71,16 @@ test("the manual's ESLint configuration finds mistakes, and accepts the correct 
     ['ctx.sleep("1h");', /must be awaited/],
     ['if (ctx.step("a", () => false)) return 1;', /Expected non-Promise/],
     ['[1].forEach(async () => { await ctx.step("a", () => 1); });', /Promise returned/],
-    ["return Date.now();", /ctx.now/],
     ["return Temporal.Now.instant().toString();", /ctx.now/],
-    ["await ctx.step(String(new Date()), () => 1);", /ctx.now/],
-    ["return [1].map(() => Math.random());", /ctx.random/],
-    ["return crypto.randomUUID();", /ctx.uuid/],
     ["await new Promise((resolve) => setTimeout(resolve, 5));", /ctx.sleep/],
     ['await fetch("/prices");', /into a step/],
   ];
   const correct = [
-    'return ctx.step("a", () => [Date.now(), new Date(), Math.random(), crypto.randomUUID()]);',
+    "return [Date.now(), new Date(), Math.random(), crypto.randomUUID()];",
+    'return ctx.step("a", () => Temporal.Now.instant().toString());',
     'return ctx.step("a", () => { let sum = 0; for (const n of [1]) sum += n; return sum; });',
     'let x = 0; x += await ctx.step("a", () => fetch("/prices").then(() => 1)); return x;',
-    'ctx.onQuery("age", () => Date.now()); console.log(Date.now()); return new Date(5);',
+    'ctx.onQuery("age", () => String(Temporal.Now.instant())); console.log(Temporal.Now.instant());',
   ];
   const write = (name: string, body: string) =>
     project.write(

@@ -3,10 +3,10 @@ import { notify, price } from "./services.js";
 
 // begin replay/recorded-values
 export const offer = workflow("offer", async (ctx, item: string) => {
-  const code = ctx.uuid(); // not crypto.randomUUID()
-  const year = ctx.now().getUTCFullYear(); // not new Date()
+  const code = ctx.uuid(); // or crypto.randomUUID()
+  const year = ctx.now().getUTCFullYear(); // or new Date()
   let cents = await ctx.step(price, item); // not a query or a request
-  if (ctx.random() < 0.5) cents -= 50; // not Math.random()
+  if (ctx.random() < 0.5) cents -= 50; // or Math.random()
   const text = `offer ${year}/${code}: ${cents}`;
   await ctx.step(notify, text);
   return text;

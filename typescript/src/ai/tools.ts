@@ -38,10 +38,16 @@ async function resultOf(returned: unknown): Promise<unknown> {
   return last;
 }
 
+/** The AI SDK's default for `replay` is "never". The options decide only for a tool that sets none. */
+function optionsOf({ replay }: { replay?: unknown }, options: LocalStepOptions): LocalStepOptions {
+  if (replay === "never") return { ...options, atMostOnce: true, retry: undefined };
+  return { ...options, atMostOnce: options.atMostOnce ?? replay !== "safe" };
+}
+
 /**
  * Returns tools whose calls are steps of a workflow. Only what a tool returns or throws is recorded.
  *
- * By default, a call has one attempt. A tool without `execute` stays as it is.
+ * By default, a call has one attempt, and runs again after a crash only with `replay: "safe"`. A tool without `execute` stays as it is.
  */
 export function durableTools<Tools extends ToolSet>(
   ctx: Steps,
@@ -65,7 +71,7 @@ export function durableTools<Tools extends ToolSet>(
         return resultOf(original.call(tool, isRecorded ? recorded : input, inStep));
       };
       const stepInput = isRecorded ? input : JSON.parse(canonicalJson(input));
-      return runStep(ctx, `tool.${name}`, stepInput, attempt, options);
+      return runStep(ctx, `tool.${name}`, stepInput, attempt, optionsOf(tool, options));
     };
     return [name, { ...tool, execute }];
   });

@@ -455,6 +455,8 @@ export interface ResultEvent {
   timed_out?: boolean;
   /** The number of the signal that a `wait` has got, for the command `unread`. */
   number?: number;
+  /** How many signals had arrived before this outcome of a `sleep`, a `wait` or a `child`. */
+  signals?: number;
   /** The program should begin its answer with the command `error_classes`. */
   asks_classes?: boolean;
   /** On replay, what the schema did with the value when the run first got it. */
@@ -591,6 +593,8 @@ export interface BeginEvent {
   format_level?: number;
   headers: Record<string, string>;
   recorded: Recorded;
+  /** The time of the run's first turn, which is the same in each replay. */
+  began_at?: number;
   input?: Json;
   schedule?: ScheduledStart;
   /** The search attributes with which the run has started. */
@@ -705,6 +709,8 @@ export interface SleepCommand {
   name?: string;
   duration?: string | number;
   until?: number;
+  /** Makes it a catch-up: it ends once the signals up to this number have reached their waits. */
+  after_signals?: number;
   site?: string;
   id: number;
 }
@@ -849,6 +855,8 @@ export interface DiagnosticCommand {
   text: string;
   /** What tells its occurrences apart, such as a place in the code or a signal's name. */
   subject?: string;
+  /** The SDK has proof of a wrong result, so this occurrence is an error by default. */
+  strict?: boolean;
   site?: string;
 }
 

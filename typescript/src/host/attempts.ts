@@ -8,7 +8,7 @@ import { Attempt, Expired, type Outcome } from "../steps/attempt.js";
 import { ThreadPool } from "../steps/threads/pool.js";
 import { isUndecodable, verdictOf } from "../steps/verdict.js";
 import { now } from "../timers.js";
-import { decode, encode, forOtherLanguage, type Json } from "../values.js";
+import { decode, encodeWithErrors, forOtherLanguage, type Json } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
 import type { AttemptMessage, AttemptNews, ProgramMessage } from "./protocol.js";
 
@@ -164,7 +164,7 @@ function fieldsOf(
 ): { value?: Json; [field: string]: unknown } {
   try {
     if ("value" in outcome) {
-      const value = encode(outcome.value, "result", attempt);
+      const value = encodeWithErrors(outcome.value, "result", attempt);
       return isForPython ? { value: forOtherLanguage(value) } : { value, readable: true };
     }
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };

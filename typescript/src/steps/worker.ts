@@ -19,7 +19,7 @@ import { checkPropagator, inContext, type Propagating } from "../propagator.js";
 import { drainOnSignal } from "../shutdown.js";
 import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
 import { inTrace } from "../tracing.js";
-import { decode, encode, forOtherLanguage, type Json } from "../values.js";
+import { decode, encodeWithErrors, forOtherLanguage, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
 import { stepsByName } from "./served.js";
 import { refuseInStepThread } from "./threads/messages.js";
@@ -390,7 +390,8 @@ function forCaller(value: Json, { hosted }: Call): Json {
 }
 
 function fieldsOf(ending: { value: unknown } | Verdict, call: Call, attempt: Attempt): object {
-  if ("value" in ending) return { value: forCaller(encode(ending.value, "result", attempt), call) };
+  if ("value" in ending)
+    return { value: forCaller(encodeWithErrors(ending.value, "result", attempt), call) };
   const { nonRetryable, retryAfter, unstorable } = ending;
   // The engine knows such a failure by these words.
   const opening = unstorable

@@ -1,7 +1,7 @@
 /** What the calls on `ctx` share in taking arguments and returning results. */
 
 import { isStorable } from "../schema.js";
-import { encode, encodeStepInput, type Json, withFormerRules } from "../values.js";
+import { encode, encodeWithErrors, type Json, withFormerRules } from "../values.js";
 import type { Execution } from "./execution.js";
 
 /** The patch that marks where a call has taken a value that release 0.4.0 refuses. */
@@ -29,7 +29,7 @@ export function inputOf(execution: Execution, value: unknown, name: string): Jso
 export function stepInputOf(execution: Execution, value: unknown, name: string): Json | undefined {
   return value === undefined || (execution.begin.format_level ?? 0) < ERROR_INPUTS_LEVEL
     ? inputOf(execution, value, name)
-    : encodeStepInput(value, `the input of ${name}`, execution);
+    : encodeWithErrors(value, `the input of ${name}`, execution);
 }
 
 export function textOf(value: unknown, what: string): string {

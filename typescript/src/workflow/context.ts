@@ -337,6 +337,7 @@ export class Context<Input = never> {
     };
     const wait = this.#execution.operation(command, (options as Cancellable)?.signal);
     const result = mapped(wait.promise, nothing);
+    wait.result = result;
     watchAwait(result, wait);
     return result;
   }
@@ -357,6 +358,8 @@ export class Context<Input = never> {
     const name = nameOf(signal, "signal");
     this.#checkOptions("ctx.waitFor", options, WAIT_OPTIONS);
     const [execution, where] = [this.#execution, `the input of signal ${name}`];
+    const inherited = execution.lostWaits?.takeOver(name);
+    if (inherited) return inherited;
     const command: Operation = {
       ...wireOptions({ timeout: options.timeout }),
       type: "wait",
@@ -374,6 +377,8 @@ export class Context<Input = never> {
     });
     execution.unawaitedSignals ??= new UnawaitedSignals();
     const noteTaken = execution.unawaitedSignals.watch(result, wait, name);
+    wait.result = result;
+    execution.lostWaits?.add(name, wait, result);
     return result;
   }
 
@@ -456,6 +461,7 @@ export class Context<Input = never> {
   /** Calls a handler for each value of a signal. The handler may be async and use `ctx`. */
   onSignal<Value>(signal: Signal<Value>, handle: (value: Value) => unknown): void {
     const message = { name: nameOf(signal, "signal"), schema: signal.schema };
+    this.#execution.lostWaits?.beforeHandler(message.name);
     this.#execution.handlers.onSignal(message, handle as (value: unknown) => unknown);
   }
 

@@ -7,6 +7,7 @@
  */
 
 import type { AsyncResource } from "node:async_hooks";
+import { randomUUID } from "node:crypto";
 import { isPromise } from "node:util/types";
 import type { AnyWorkflow } from "../definitions.js";
 import { isFirst } from "../diagnostics.js";
@@ -17,12 +18,15 @@ import { LOSSY_VALUE, type LossReporter } from "../losses.js";
 import type { ContextPropagator } from "../propagator.js";
 import { refusalOfInput } from "../schema.js";
 import { queueMicrotask, whenSettled } from "../timers.js";
-import { decode, encode, isConverterError, type Json } from "../values.js";
+import { decode, encode, encodeWithErrors, isConverterError, type Json } from "../values.js";
 import { bound, contextOf } from "./async-context.js";
 import type { Context } from "./context.js";
 import type { Arrival, Continuation } from "./continuation.js";
+import { beginTurn, type Globals, seededRandom, withPlainGlobals } from "./globals.js";
 import { Handlers } from "./handlers.js";
 import { type Level, lineOf, unhandledTexts, writeNow } from "./log.js";
+import { LostWaits } from "./lost-waits.js";
+import { Races } from "./races.js";
 import { isolated } from "./rejections.js";
 import { Schemas } from "./schemas.js";
 import { idleWait, Scopes, type Wait } from "./scopes.js";
@@ -44,6 +48,9 @@ const CLOCK_PATCH = "fusee-clock";
 const CLOCK_LEVEL = 6;
 /** From this format level on, a deploy may change a run's reads of the time and its maps' limits. */
 const EDITS_LEVEL = 7;
+/** From this format level on, the code has the run's own globals, and exact copies of errors. */
+const GLOBALS_LEVEL = 9;
+const RANKED_TYPES = ["sleep", "wait", "child"];
 /** The operations that count as cleanup. A timer or a wait may have lost a race, and never end. */
 const CLEANUP_TYPES = ["step", "send", "cancel_run", "outcome"];
 
@@ -95,6 +102,8 @@ export class Execution {
   continuation: Continuation | undefined;
   /** Present once the code has called `waitFor`. */
   unawaitedSignals: UnawaitedSignals | undefined;
+  /** Present from `GLOBALS_LEVEL` on. */
+  readonly lostWaits: LostWaits | undefined;
   /** How many operations the code has called or received, which is the same on each replay. */
   journalSize = 0;
   /** Whether the host has been told of the workflow's end. */
@@ -109,6 +118,12 @@ export class Execution {
   readonly #operations = new Map<number, Wait>();
   readonly #conditions = new Map<Wait, () => unknown>();
   readonly #drawn = { now: 0, random: 0, uuid: 0 };
+  readonly #races = new Races(this);
+  readonly #globals: Globals | undefined;
+  /** Gives the globals back at the end of the open turn. */
+  #restoreGlobals: (() => void) | undefined;
+  /** The time that `Date` gives in the open turn, once the code has asked. */
+  #dateTime: number | undefined;
   #search: OwnSearch | undefined;
   #controller: AbortController | undefined;
   /** The commands of the open turn. Undefined between turns. */
@@ -144,6 +159,24 @@ export class Execution {
     this.steps = new StepCodes(session.propagator);
     this.#stray = stray;
     this.#ctx = ctxOf(this);
+    if ((begin.format_level ?? 0) < GLOBALS_LEVEL) return;
+    const lostWaits = new LostWaits(this);
+    this.lostWaits = lostWaits;
+    this.#globals = {
+      now: () => {
+        this.#dateTime ??= this.now();
+        return Math.floor(this.#dateTime / 1000);
+      },
+      // Libraries draw many numbers, and not the same ones in each release, so none is recorded.
+      random: seededRandom(`${begin.id} ${begin.began_at}`),
+      uuid: () => (this.#isReadOnly ? withPlainGlobals(randomUUID) : this.draw("uuid", randomUUID)),
+      race: (racers, plain) => lostWaits.race(racers, () => this.#races.race(racers, plain)),
+      noteLostField: (text) => {
+        if (this.turn.replaying) return;
+        const code = "inexact-error-copy";
+        this.#commands?.push({ type: "diagnostic", code, text: text + atCallSite(), strict: true });
+      },
+    };
   }
 
   /** Applies an event, lets the code run until all of it waits, and returns its commands. */
@@ -165,7 +198,7 @@ export class Execution {
         },
       );
     }
-    this.schemas.effect = this.#predicateTime = undefined;
+    this.schemas.effect = this.#predicateTime = this.#dateTime = undefined;
     return this.#runTurn(commands, event);
   }
 
@@ -187,6 +220,7 @@ export class Execution {
     return isolated<Answer>(
       (end) => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event, end),
       (unhandled) => {
+        this.#restoreGlobals?.();
         this.#failures?.endTurn(unhandled);
         // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
         const goesOn = !this.#isAtRest && !this.#isDead;
@@ -201,6 +235,7 @@ export class Execution {
 
   #runCode(commands: Command[], event: Event | undefined, end: () => void): void {
     this.#commands = commands;
+    this.#restoreGlobals = this.#globals && beginTurn(this.#globals);
     if (event) this.#apply(event);
     const wake = () => {
       if (this.#wakeCondition() || this.#releaseSignal()) return whenSettled(onSettled);
@@ -216,6 +251,7 @@ export class Execution {
   #endTurn(commands: Command[]): void {
     if (this.#end && this.#mayEnd()) {
       this.continuation?.end();
+      if (this.#end.type === "continue") this.lostWaits?.leaveSignals();
       this.#checkDropped(this.#end);
       commands.push(this.#end);
       this.#end = undefined;
@@ -305,6 +341,7 @@ export class Execution {
   }
 
   #apply(event: Event): void {
+    if (this.#globals) this.#rank(event);
     switch (event.type) {
       case "begin":
         void this.#runWorkflow();
@@ -339,6 +376,15 @@ export class Execution {
     }
   }
 
+  #rank(event: Event): void {
+    const wait = event.type === "result" ? this.#operations.get(event.id) : undefined;
+    if (event.type !== "result" || !wait || !RANKED_TYPES.includes(wait.type ?? "")) {
+      this.#races.noteEvent({});
+    } else {
+      this.#races.noteEvent(event, wait.result ?? wait.promise);
+    }
+  }
+
   #receiveSignal(arrival: Arrival, deliver: () => void): void {
     if (this.continuation) this.continuation.receive(arrival, deliver);
     else deliver();
@@ -347,7 +393,8 @@ export class Execution {
   #settle(event: Extract<Event, { type: "result" }>): void {
     const wait = this.#operations.get(event.id);
     try {
-      if (event.error) throw errorOf(event.error);
+      if (event.error) throw errorOf(event.error, !this.#globals);
+      if (wait && event.number) wait.signal = { number: event.number, turn: this.turn };
       wait?.resolve(event.timed_out ? TIMED_OUT : decode(event.value ?? null));
     } catch (error) {
       if (wait && this.holdsFor(error)) return;
@@ -369,7 +416,8 @@ export class Execution {
       if (next && result !== next) {
         throw new CodeError("return the result of the call: `return ctx.continueAsNew(...)`");
       }
-      end = next ?? { type: "return", value: encode(result, "result", this) };
+      const encodeResult = this.#globals ? encodeWithErrors : encode;
+      end = next ?? { type: "return", value: encodeResult(result, "result", this) };
     } catch (thrown) {
       if (this.holdsFor(thrown)) return;
       const hold = isHeld(thrown, options.holdOn);
@@ -646,8 +694,9 @@ export class Execution {
 
   /** Returns the next recorded value of a kind, or else a new one, which the host records. */
   draw<T>(type: "now" | "random" | "uuid", make: () => T): T {
-    if (!this.mayAct()) return make();
-    const value = (this.begin.recorded?.[type]?.[this.#drawn[type]++] as T | undefined) ?? make();
+    if (!this.mayAct()) return withPlainGlobals(make);
+    const recorded = this.begin.recorded?.[type]?.[this.#drawn[type]++] as T | undefined;
+    const value = recorded ?? withPlainGlobals(make);
     this.record({ type, value } as Command);
     return value;
   }

@@ -5,6 +5,7 @@ import { failureOf } from "../failures.js";
 import type { Command } from "../host/protocol.js";
 import { isAggregateError } from "../realms.js";
 import type { Execution } from "./execution.js";
+import { withPlainGlobals } from "./globals.js";
 
 export type Level = "debug" | "info" | "warning" | "error";
 
@@ -18,7 +19,7 @@ export function lineOf(level: Level, text: string): Command {
 /** Writes a line outside a turn, in the form and from the level on that the host's log has. */
 export function writeNow({ begin }: Execution, level: Level, text: string): void {
   if (level === "debug") return;
-  const now = new Date();
+  const now = withPlainGlobals(() => new Date());
   const local = new Date(now.getTime() - now.getTimezoneOffset() * 60_000).toISOString();
   const time = local.slice(0, -1).replace("T", " ").replace(".", ",");
   const line = `${begin.id}/${begin.ordinal} ${text}`.replace(/\n(?! )/g, "\n  ");

@@ -26,6 +26,10 @@ export interface Wait extends Deferred<unknown> {
   isCleanup?: boolean;
   /** Whether it is a sleep or a wait for a signal, and the code has not awaited its promise. */
   isUnawaited?: boolean;
+  /** The promise that the code has for a sleep or a wait. */
+  result?: Promise<unknown>;
+  /** The signal that it has taken, and the turn in which it did. */
+  signal?: { number: number; turn: object };
   /** Called when its race has a winner. Returns whether the race must not cancel it. */
   outlivesRace?(): boolean;
   /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */

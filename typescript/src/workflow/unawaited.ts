@@ -8,6 +8,8 @@ import type { Wait } from "./scopes.js";
 
 const FAILURES_MAX = 100;
 const listeners = new WeakMap<object, () => void>();
+const useListeners = new WeakMap<object, (derived?: Promise<unknown>) => void>();
+let countsUses = true;
 
 /** Both `await` and `then` read `constructor`. An own property would slow all of V8's promises. */
 const watching = Object.create(Promise.prototype, {
@@ -17,10 +19,42 @@ const watching = Object.create(Promise.prototype, {
       // Otherwise the table grows until V8's next full collection, and then keeps its size.
       listeners.delete(this);
       listener?.();
+      if (countsUses) useListeners.get(this)?.();
       return Promise;
     },
   },
 });
+
+const watchingUses = Object.create(watching, {
+  // biome-ignore lint/suspicious/noThenProperty: it is the prototype of promises.
+  then: {
+    value(this: Promise<unknown>, ...given: Parameters<Promise<unknown>["then"]>) {
+      const derived = withoutUse(() => Promise.prototype.then.apply(this, given));
+      if (countsUses) useListeners.get(this)?.(derived);
+      return derived;
+    },
+  },
+});
+
+/** Calls `listener` whenever code awaits a promise, or derives another from it with `then`. */
+export function onEachUse(
+  promise: Promise<unknown>,
+  listener: (derived?: Promise<unknown>) => void,
+): void {
+  useListeners.set(promise, listener);
+  Object.setPrototypeOf(promise, watchingUses);
+}
+
+/** Calls a function whose uses of promises reach no listener of `onEachUse`. */
+export function withoutUse<T>(code: () => T): T {
+  const before = countsUses;
+  countsUses = false;
+  try {
+    return code();
+  } finally {
+    countsUses = before;
+  }
+}
 
 /** Calls `listener` when code next awaits a promise. The order of callbacks stays the same. */
 export function onAwait(promise: Promise<unknown>, listener: () => void): void {

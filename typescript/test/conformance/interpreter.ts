@@ -169,6 +169,12 @@ export class Interpreter {
         return ctx
           .waitFor(signal<unknown>(it.signal), waiting)
           .then((got) => (got === undefined ? "timed out" : got));
+      case "offer": {
+        const deadline = ctx.sleep(it.duration);
+        return this.#execute(it.body, branch)
+          .then(() => ctx.race(() => [deadline, ctx.waitFor(signal<unknown>(it.signal))]))
+          .then((got) => got ?? "expired");
+      }
       case "condition": {
         const size = this.#seen.length + it.more;
         return ctx.condition(() => this.#seen.length >= size, waiting);

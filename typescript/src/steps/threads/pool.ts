@@ -10,7 +10,7 @@ import { diagnose } from "../../diagnostics.js";
 import { ConfigError, StepCancelled } from "../../errors.js";
 import { check } from "../../schema.js";
 import { clearTimeout, setTimeout } from "../../timers.js";
-import { decode, encode, encodeStepInput } from "../../values.js";
+import { decode, encode, encodeWithErrors } from "../../values.js";
 import { Attempt, Expired, type Item, type StepContext } from "../attempt.js";
 import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
 import { usableCpus } from "./cpus.js";
@@ -86,7 +86,7 @@ export class ThreadPool {
       headers,
       trace,
       until,
-      input: encodeStepInput(input, "input"),
+      input: encodeWithErrors(input, "input"),
       details: attempt.details === undefined ? undefined : encode(attempt.details),
     };
     const task: Task = { job, attempt, ending: deferred() };
