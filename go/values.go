@@ -29,7 +29,8 @@ type Codec interface {
 	Unmarshal(data []byte, target any) error
 }
 
-// StandardCodec returns the codec that writes values as encoding/json does. Your own codec can pass it the types that need nothing special.
+// StandardCodec returns the codec that writes values as encoding/json does. Your own codec can
+// pass it the types that need nothing special.
 func StandardCodec() Codec { return values.Standard{} }
 
 // faithful returns the form of a configured codec that all but the runs below format level 9 use.

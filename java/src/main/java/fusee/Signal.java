@@ -59,7 +59,7 @@ public final class Signal<T> {
     }
 
     private T required(T value) {
-        return Objects.requireNonNull(value, "the value of a signal must not be null");
+        return type == Empty.class ? value : Objects.requireNonNull(value, "the value of a signal must not be null");
     }
 
     /** What code gets for a signal without a value. Unlike null, it cannot be mistaken for a timeout. */

@@ -266,7 +266,7 @@ class DiagnosticsTest extends Scripts {
             return ctx.race(winner, failing, wait, ctx.startSleep("", HOUR)).get();
         });
         run.signal(POKE, 1);
-        run.signal(Signal.of("end"));
+        run.signal(Signal.of("end"), null);
         assertEquals("won []", heldText(run) + " " + logOf(run));
     }
 
