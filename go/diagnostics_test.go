@@ -37,8 +37,15 @@ func logs(t *testing.T, log *logBuffer, text string) {
 }
 
 func leavesATask(ctx *fusee.Context, _ int) (string, error) {
-	task(ctx, func() error { return ctx.Sleep("", time.Hour) })
-	return "done", mark(ctx, "a")
+	err := mark(ctx, "a")
+	leaveATask(ctx)
+	return "done", err
+}
+
+// leaveATask returns in the turn in which a task has called a step.
+func leaveATask(ctx *fusee.Context) {
+	task(ctx, func() error { return mark(ctx, "b") })
+	must(task(ctx, func() error { return nil }).Get())
 }
 
 func TestEachWarningReachesTheLoggerWithItsCode(t *testing.T) {
@@ -50,7 +57,7 @@ func TestEachWarningReachesTheLoggerWithItsCode(t *testing.T) {
 		mistake func(*fusee.Context)
 	}{
 		{"unawaited-failure", func(ctx *fusee.Context) { task(ctx, func() error { return errSoldOut }) }},
-		{"unfinished-tasks", func(ctx *fusee.Context) { task(ctx, func() error { return ctx.Sleep("", fusee.Forever) }) }},
+		{"cancelled-tasks", func(ctx *fusee.Context) { task(ctx, func() error { return ctx.Sleep("", fusee.Forever) }) }},
 		{"forgotten-wait", func(ctx *fusee.Context) { // The signal comes during the later wait.
 			Poke.StartWait(ctx, fusee.Forever)
 			_, _ = Poke.Wait(ctx, 24*time.Hour)

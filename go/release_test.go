@@ -121,6 +121,6 @@ func testRelease(t *testing.T, commit string, isFirst bool) {
 			ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "ann", "via": "web"}))
 		}
 		returns(t, run, "ann")
-		contains(t, log, "[unfinished-tasks]", "code=unfinished-tasks")
+		contains(t, log, "[cancelled-tasks]", "code=cancelled-tasks")
 	})
 }

@@ -401,7 +401,7 @@ func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 0)
 	returns(t, run, "")
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 1)
-	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get", "code=unfinished-tasks"} {
+	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get", "code=cancelled-tasks"} {
 		if strings.Count(log.String(), line) != 1 {
 			t.Errorf("%q is not there once:\n%s", line, &log)
 		}

@@ -46,7 +46,8 @@ def _wait(
 async def _race(futures: _Futures, timeout: float | None, when: str, loop: Any) -> _Outcome:
     referee: Referee = loop.referee
     finished = [one for one in futures if _is_done(one)]
-    done, pending = await _plain_wait(futures, timeout, when, loop)  # New tasks begin their waits.
+    outcome: _Outcome = await _plain_wait(futures, timeout, when, loop)  # New tasks begin to wait.
+    done, pending = outcome
     if not (finished and pending) or (catch_up := referee.catch_up_before(done, pending)) is None:
         return done, pending
     try:
@@ -54,5 +55,5 @@ async def _race(futures: _Futures, timeout: float | None, when: str, loop: Any) 
     finally:
         catch_up.cancel()
     # If a signal has won, the finished futures count as pending, as they were at its arrival.
-    done = OrderedSet(filter(_is_done, pending)) or done
-    return done, OrderedSet(one for one in futures if one not in done)
+    winners: _Futures = OrderedSet(one for one in pending if _is_done(one)) or done
+    return winners, OrderedSet(one for one in futures if one not in winners)

@@ -276,8 +276,8 @@ class WaitOp(Op[T]):
     def _report_if_forgotten(self) -> None:
         """Report the loser of a race that has taken the signal for which the code waits anew."""
         owner: Any = self.owner
-        later = (op for op in owner.pending.values() if type(op) is WaitOp and op.name == self.name)
-        if any(op._callbacks for op in later):
+        later: list[WaitOp[Any]] = [op for op in owner.pending.values() if type(op) is WaitOp]
+        if any(op.name == self.name and op._callbacks for op in later):
             owner.run_log.diagnose(
                 "forgotten-wait",
                 "has a wait for signal %r that has lost a race, and has taken the signal for which"

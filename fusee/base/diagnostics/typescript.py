@@ -12,7 +12,7 @@ ENTRIES = (
         "Nothing, if the code reads both waits. Otherwise use `ctx.race` or a timeout, or cancel"
         " the earlier wait.",
         stops="run",
-        strict_if="the earlier wait has taken a signal that Java code awaits",
+        strict_if="the loser of a race has taken a signal that Java code awaits",
         per="workflow",
         languages=("TypeScript", "Java"),
     ),

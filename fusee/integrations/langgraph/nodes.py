@@ -81,7 +81,7 @@ def edges_digest(graph: Graph, nodes: Iterable[str]) -> int:
     edges += [f"{sorted(all_)}>{end}" for all_, end in builder.waiting_edges if sources & {*all_}]
     for node in sources & builder.nodes.keys():
         branches = builder.branches.get(node, {}).values()
-        targets = [end for branch in branches for end in (branch.ends or {}).values()]
+        targets = [end for branch in branches if branch.ends for end in branch.ends.values()]
         edges += [f"{node}?{end}" for end in (*targets, *(builder.nodes[node].ends or ()))]
     return zlib.crc32(repr(sorted(edges)).encode()) + 1
 
@@ -95,10 +95,11 @@ def inputs_digest(graph: Graph, nodes: Iterable[str]) -> int:
 
 @lru_cache(maxsize=256)
 def _fields_text(schema: type) -> str:
+    names = list(getattr(schema, "__annotations__", ()))
     if issubclass(schema, BaseModel):
         with suppress(PydanticUserError):
             return repr(schema.model_json_schema())
-    return repr(list(getattr(schema, "__annotations__", ())))
+    return repr(names)
 
 
 def unreadable_state(graph: Graph, nodes: Iterable[str], values: Mapping[str, Any]) -> str:

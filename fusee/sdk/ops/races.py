@@ -65,8 +65,9 @@ def catch_up(activation: Activation, signal_count: int) -> Op[None] | None:
     if not _is_needed(activation, signal_count):
         return None
     due_us = activation.machine.now_us
-    op: Op[None] = activation.schedule(
-        Op, OpKind.SLEEP, CATCH_UP_NAME, data=b"%d" % signal_count, due_us=due_us
+    kind: type[Op[None]] = Op
+    op = activation.schedule(
+        kind, OpKind.SLEEP, CATCH_UP_NAME, data=b"%d" % signal_count, due_us=due_us
     )
     op.yields_to = signal_count
     return op

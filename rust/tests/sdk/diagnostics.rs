@@ -8,13 +8,15 @@ lenient_cases!(each_warning_reaches_the_logger_with_its_code);
 
 fn leaves_a_task() -> Script {
     script!(|ctx| {
-        ctx.spawn(hours(ctx, 9)).detach();
-        mark(ctx, "a").await?
+        mark(ctx, "a").await?;
+        ctx.spawn(mark(ctx, "b")).detach();
+        ctx.spawn(async { Ok(()) }).await? // The run ends in the turn in which that task has called its step.
     })
 }
 
 async fn each_warning_reaches_the_logger_with_its_code(engine: &TestEngine) -> Result<()> {
-    let mistakes: [(&str, Script); 7] = [
+    let mistakes: [(&str, Script); 8] = [
+        ("cancelled-tasks", script!(|ctx| (ctx.spawn(hours(ctx, 9)).detach(), mark(ctx, "a").await?).1)),
         ("unfinished-tasks", leaves_a_task()),
         (
             "abandoned-steps",

@@ -46,7 +46,11 @@ mod wrong {
     use super::*;
 
     pub async fn lost_task(engine: &TestEngine) -> Result<()> {
-        start(engine, script!(|ctx| ctx.spawn(hours(ctx, 1)).detach())).await?;
+        let script = script!(|ctx| {
+            ctx.spawn(mark(ctx, "a")).detach();
+            ctx.spawn(async { Ok(()) }).await?
+        });
+        start(engine, script).await?;
         engine.crash().await;
         Ok(())
     }

@@ -32,6 +32,7 @@ final class Group<T extends Task<?>> {
             throw execution.refuse(
                     "a race with a task that an earlier race has cancelled; begin it anew, or use first");
         }
+        tasks.forEach(task -> task.hasRaced = true);
         catchUp();
         scheduler.waitUntil(tasks, () -> caller.mustStop() || tasks.stream().anyMatch(Task::hasOutcome));
         T winner = earliest();

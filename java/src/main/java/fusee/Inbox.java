@@ -79,10 +79,13 @@ final class Inbox {
             return;
         }
         if (wait.watchers.isEmpty() && waitsFor(wait.signal).anyMatch(other -> !other.watchers.isEmpty())) {
-            execution.warnStrictly(
-                    "second-wait",
-                    "an earlier wait has taken the signal \"" + wait.signal
-                            + "\" that the code awaits; cancel that wait, or use race instead of first");
+            String text = "an earlier wait has taken the signal \"" + wait.signal
+                    + "\" that the code awaits; cancel that wait, or use race instead of first";
+            if (wait.hasRaced) {
+                execution.warnStrictly("second-wait", text);
+            } else {
+                execution.warn("second-wait", text);
+            }
         }
         take(wait, signal);
     }

@@ -35,6 +35,7 @@ public sealed class Task<T> permits Child {
     boolean isDetached; // A cancellation of its caller reaches it only while code awaits it.
 
     boolean isPolled; // The code has called isDone.
+    boolean hasRaced; // It was one of the tasks of first or race.
     boolean hasLost; // A race has cancelled it.
     T value;
 

@@ -179,9 +179,7 @@ class DiagnosticsTest extends Scripts {
         public static void main(String[] level) {
             LOGGER.setLevel(java.util.logging.Level.parse(level[0]));
             var builder = Engine.builder().inMemory().strict(false).logger(System.getLogger(LOGGER.getName()));
-            builder.workflow(
-                    SCRIPT,
-                    (ctx, none) -> String.valueOf(ctx.fork(() -> sleep(ctx)).isDone()));
+            builder.workflow(SCRIPT, (ctx, none) -> leavesATask(ctx));
             try (Engine engine = builder.open()) {
                 engine.start(SCRIPT, "run", 0).result();
             }
@@ -226,10 +224,28 @@ class DiagnosticsTest extends Scripts {
         contains(assertThrows(ConfigException.class, misspelt::open), "no-such-code");
     }
 
+    /** Returns in the turn in which a task has called a step. */
+    private static String leavesATask(Context ctx) {
+        ctx.fork(() -> mark(ctx, "b"));
+        return ctx.fork(() -> "done").get();
+    }
+
+    @Test
+    void aLeftoverTaskThatOnlyWaitsHoldsNoRun() {
+        Run<String> run = start(strict, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
+        assertEquals("false", run.result());
+        awaitLine(run, "cancelled-tasks");
+    }
+
     @Test
     void lostWorkHoldsItsRun() {
         Map.<String, Script>of(
-                        "unfinished-tasks", ctx -> ctx.fork(() -> sleep(ctx)).isDone(),
+                        "unfinished-tasks", DiagnosticsTest::leavesATask,
+                        "second-wait",
+                                ctx -> {
+                                    ctx.first(List.of(ctx.startWait(POKE), ctx.fork(() -> 0)));
+                                    return ctx.waitFor(POKE);
+                                },
                         "inexact-error-copy", ctx -> failWith(ctx, new Unstorable()),
                         "forgotten-wait",
                                 ctx -> {

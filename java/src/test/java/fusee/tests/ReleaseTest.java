@@ -212,7 +212,7 @@ class ReleaseTest extends Scripts {
             Run<String> run = start(engine, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
             assertEquals("false", run.result());
             String subject = commit.equals(FIRST) ? "run " + run.id() + ":" : run.id() + "/1";
-            contains(logOf(run), subject + " the workflow ends before", "[unfinished-tasks]");
+            contains(logOf(run), subject + " the workflow ends before", "[cancelled-tasks]");
         }
     }
 }
