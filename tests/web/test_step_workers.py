@@ -343,7 +343,7 @@ def test_a_run_is_held_if_two_modules_have_a_step_of_one_name():
         engine.run(archiving, "a", "images")
         with pytest.raises(fusee.RunHeld, match="images and videos both have a step 'archive'"):
             engine.run(archiving, "b", "videos")
-        assert engine.get("b").describe().held == "diagnostic:ambiguous-remote-step"
+        assert engine.get(archiving, "b").describe().held == "diagnostic:ambiguous-remote-step"
 
 
 def test_a_cancellation_reaches_an_async_function_without_waiting_for_a_poll():

@@ -69,6 +69,34 @@ test("each program has the same result through crashes and evictions", async (t)
   await simulated(check, { crash: 0.1, evict: 0.5 });
 });
 
+test("a crash repeats only a tool that is safe to replay", async (t) => {
+  const { model } = await modelServer(t);
+  const keys = { unset: [] as string[], never: [] as string[], safe: [] as string[] };
+  const toolOf = (name: keyof typeof keys) =>
+    ai.tool({
+      inputSchema,
+      replay: name === "unset" ? undefined : name,
+      execute: async (_, call) => void keys[name].push(stepOf(call).key),
+    });
+  const own = { unset: toolOf("unset"), never: toolOf("never"), safe: toolOf("safe") };
+  const prompt = plan(...Object.keys(own).map((name) => [call("Oslo", name)]));
+  const errors: string[] = [];
+  const check = async (sim: Simulation) => {
+    const result = await resultOf(sim, async (ctx) => {
+      const parts = { model: durableModel(ctx, model), tools: durableTools(ctx, own) };
+      const { steps } = await ai.generateText({ ...parts, prompt, stopWhen });
+      const content = steps.flatMap((step) => step.content);
+      return content.flatMap((part) => (part.type === "tool-error" ? [String(part.error)] : []));
+    });
+    errors.push(...(result as string[]));
+  };
+  await simulate({ workflows: [flow], seeds: 8, faults: { crash: 0.3 } }, check);
+
+  const repeats = Object.values(keys).map((all) => all.length > new Set(all).size);
+  assert.deepEqual(repeats, [false, false, true]);
+  assert.match(errors.join(), /StepInterrupted/);
+});
+
 test("the journal has each tool's input and a digest of the prompt, whatever the order of keys", async (t) => {
   const { model } = await modelServer(t);
   let loads = 0;

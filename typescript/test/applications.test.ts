@@ -43,7 +43,7 @@ test("a step gets a caught error, which is the same on replay", async () => {
           2n,
         ]);
       }
-      assert.equal((await causeOf(sim.run(returning, "result"))).name, "EncodeError");
+      assert.equal(String(await sim.run(returning, "result")), "RangeError: no");
     },
   );
 });

@@ -36,10 +36,7 @@ test("a rejection of workflow code is logged, and reaches no listener", async ()
   });
   await run.query(state);
   for (const text of ["in a turn", "between turns", "in a step", "in a query", "SyntaxError"]) {
-    await logged(
-      run,
-      new RegExp(`unhandled rejection, and goes on.*${text}.*unawaited-failure`, "s"),
-    );
+    await logged(run, new RegExp(`unhandled rejection.*${text}.*unawaited-failure`, "s"));
   }
   await run.signal(go);
   assert.equal(await run.result(), "in a step");
@@ -48,7 +45,7 @@ test("a rejection of workflow code is logged, and reaches no listener", async ()
 test("a cancellation that nothing awaits is not logged, unlike a second wait", async () => {
   const run = await start("any", async (ctx) => {
     void (async () => void (await ctx.sleep("1d")))();
-    await Promise.race([ctx.waitFor(go), ctx.step("quick", () => 1)]);
+    await Promise.any([ctx.waitFor(go), ctx.step("quick", () => 1)]);
     try {
       await Promise.all([ctx.waitFor(go), ctx.waitFor(signal("end"))]);
     } finally {

@@ -126,10 +126,10 @@ const underFakes = (load: (name: string) => string) => `
         return { at: new Date(5) };
       });
     });
-    const engine = await TestEngine.open({ workflows: [job] });
+    const engine = await TestEngine.open({ workflows: [job], strict: false });
     expect((await engine.run(job, "a")).at.getTime()).toBe(5);
     await engine.close();
-    const simulation = simulate({ workflows: [job] }, (sim) => {
+    const simulation = simulate({ workflows: [job], strict: false }, (sim) => {
       sim.stub("get", (missing) => expect(missing).toBeGreaterThan(0));
       return sim.start(job, "a");
     });
@@ -155,7 +155,7 @@ test("Jest runs workflows with its defaults and under its fake timers", async ()
   );
   const output = await project.node(project.tool("jest/bin/jest.js"), "--runInBand", "build/jest/");
   assert.match(output, /Tests: +3 passed/);
-  assert.match(output, /unhandled rejection, and goes on.*left alone/s);
+  assert.match(output, /unhandled rejection.*left alone/s);
   assert.doesNotMatch(output, /did not exit/);
 });
 

@@ -47,7 +47,8 @@ function optionsOf({ replay }: { replay?: unknown }, options: LocalStepOptions):
 /**
  * Returns tools whose calls are steps of a workflow. Only what a tool returns or throws is recorded.
  *
- * By default, a call has one attempt, and runs again after a crash only with `replay: "safe"`. A tool without `execute` stays as it is.
+ * By default, a call has one attempt, and runs again after a crash only with `replay: "safe"`.
+ * A tool without `execute` stays as it is.
  */
 export function durableTools<Tools extends ToolSet>(
   ctx: Steps,

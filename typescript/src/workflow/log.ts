@@ -35,7 +35,7 @@ export function unhandledTexts(errors: unknown[]): string[] {
       const { type, message, stack } = failureOf(error);
       const trace = stack?.includes(message) ? stack : `${type}: ${message}`;
       return (
-        "has an unhandled rejection, and goes on; await the async function that has thrown it, or" +
+        "has an unhandled rejection; await the async function that has thrown it, or" +
         ` catch its errors:\n  ${trace.replaceAll("\n", "\n  ")}`
       );
     });

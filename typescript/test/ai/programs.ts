@@ -39,7 +39,7 @@ export interface Parts {
 
 export const durable = <Input>(ctx: Context<Input>, { model, tools }: Parts): Parts => ({
   model: durableModel(ctx, model, { tokens }),
-  tools: durableTools(ctx, tools),
+  tools: durableTools(ctx, tools, { atMostOnce: false }),
 });
 
 interface Result {
