@@ -49,10 +49,16 @@ func TestAStepGetsACaughtError(t *testing.T) {
 	})
 }
 
+// atLevel returns the command of a host whose runs seem to have a format level.
+func atLevel(level int) []string {
+	filter := fmt.Sprintf(`"$0" "$@" | sed -u -E 's/"format_level":[0-9]+/"format_level":%d/'`, level)
+	return []string{"sh", "-c", filter, host.Command(nil)[0]}
+}
+
 func TestARunBelowFormatLevel8StillRefusesAnError(t *testing.T) {
 	t.Parallel()
 	config := newConfig()
-	config.Command = []string{"sh", "-c", `"$0" "$@" | sed -u -E 's/"format_level":[0-9]+/"format_level":7/'`, host.Command(nil)[0]}
+	config.Command = atLevel(7)
 	run := start(t, open(t, config), func(ctx *fusee.Context, _ int) (string, error) {
 		return fusee.Step(ctx, "field", describePost, failedPost{Err: errSoldOut})
 	})

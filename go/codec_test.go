@@ -155,6 +155,7 @@ func TestADeployFixesAnUnstorableResultAndChangesTheCodec(t *testing.T) {
 	t.Parallel()
 	config, bank := newConfig(), &brokenBank{}
 	config.Dir, config.Settings = t.TempDir(), map[string]any{"build": "1"}
+	config.Command = atLevel(8) // There the default codec stores a nil slice as an empty one.
 	engine := open(t, config)
 	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		isNil := func(list []int) bool { return must(fusee.Step(ctx, "list", echo, list)) == nil }

@@ -2,7 +2,7 @@ package fusee
 
 // The recorded copy of an error cannot answer every errors.Is and errors.As like its original. It
 // must still give its own answer, which a replay repeats. While the original is in memory, the SDK
-// compares the two answers, and warns if they differ.
+// compares the two answers, and holds the run if they differ.
 
 // keepOriginal notes the error of a step's newest attempt.
 func (x *execution) keepOriginal(operation int, err error) {
