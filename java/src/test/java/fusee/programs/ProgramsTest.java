@@ -69,8 +69,11 @@ class ProgramsTest {
         @Override
         public void register(Engine.Builder builder) {
             builder.workflow(WRONG, (ctx, none) -> {
-                Task<Void> task = ctx.fork(() -> ctx.sleep(Duration.ofDays(1)));
-                if (!losesTask) {
+                if (losesTask) {
+                    ctx.fork(() -> ctx.step("lost", () -> 1));
+                    ctx.fork(() -> 0).get();
+                } else {
+                    Task<Void> task = ctx.fork(() -> ctx.sleep(Duration.ofDays(1)));
                     ctx.shield(() -> ctx.await(task::isDone));
                 }
                 return null;

@@ -176,6 +176,12 @@ class DiagnosticsTest extends Scripts {
 
         private Quiet() {}
 
+        /** Returns in the turn in which a task has called a step. */
+        private static String leavesATask(Context ctx) {
+            ctx.fork(() -> mark(ctx, "b"));
+            return ctx.fork(() -> "done").get();
+        }
+
         public static void main(String[] level) {
             LOGGER.setLevel(java.util.logging.Level.parse(level[0]));
             var builder = Engine.builder().inMemory().strict(false).logger(System.getLogger(LOGGER.getName()));
@@ -224,12 +230,6 @@ class DiagnosticsTest extends Scripts {
         contains(assertThrows(ConfigException.class, misspelt::open), "no-such-code");
     }
 
-    /** Returns in the turn in which a task has called a step. */
-    private static String leavesATask(Context ctx) {
-        ctx.fork(() -> mark(ctx, "b"));
-        return ctx.fork(() -> "done").get();
-    }
-
     @Test
     void aLeftoverTaskThatOnlyWaitsHoldsNoRun() {
         Run<String> run = start(strict, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
@@ -240,7 +240,7 @@ class DiagnosticsTest extends Scripts {
     @Test
     void lostWorkHoldsItsRun() {
         Map.<String, Script>of(
-                        "unfinished-tasks", DiagnosticsTest::leavesATask,
+                        "unfinished-tasks", Quiet::leavesATask,
                         "second-wait",
                                 ctx -> {
                                     ctx.first(List.of(ctx.startWait(POKE), ctx.fork(() -> 0)));
