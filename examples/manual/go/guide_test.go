@@ -195,7 +195,7 @@ func checkChildren(ctx context.Context, t *testing.T, s sim) {
 func checkCancellation(ctx context.Context, t *testing.T, s sim) {
 	fuseetest.Stub(s.Engine, "charge", slow(charge))
 	rentFor := func(duration time.Duration) *fusee.Run[fusee.None] {
-		run := must(Rental.Start(ctx, s, "rental-1", 990))
+		run := must(Rental.Start(ctx, s, "rental-1", 990, fusee.StartOptions{Reuse: fusee.ReuseAllow}))
 		s.Skip(duration)
 		return run
 	}

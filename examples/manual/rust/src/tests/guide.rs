@@ -249,7 +249,7 @@ async fn check_cancellation(sim: &TestEngine) -> Result<()> {
 
     sim.stub("charge", async |step, cents| services::charge(late(step).await?, cents).await);
     let rent_for = async |duration| {
-        let rental = sim.start(RENTAL, "rental-1", &990).await;
+        let rental = sim.start(RENTAL, "rental-1", &990).reuse(fusee::options::Reuse::Allow).await;
         sim.skip(duration).await;
         rental
     };
