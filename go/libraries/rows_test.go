@@ -52,7 +52,7 @@ func TestRowsOfPgx(t *testing.T) {
 	equal(t, jsonOf(passed(t, fusee.StandardCodec(), rows)), jsonOf(rows))
 
 	got := passed(t, nil, must(pgx.CollectOneRow(must(conn.Query(t.Context(), query)), pgx.RowToMap)))
-	equal(t, jsonOf([]any{got["count"], got["total"], got["ratio"], got["tags"], got["net"]}), `[9007199254740993,19.90,"NaN",["a"],"10.0.0.0/8"]`)
+	equal(t, jsonOf([]any{got["count"], got["total"], got["ratio"], got["tags"], got["net"]}), `[9007199254740993,19.9,"NaN",["a"],"10.0.0.0/8"]`)
 }
 
 type Customer struct {

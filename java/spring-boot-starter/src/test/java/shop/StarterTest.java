@@ -110,7 +110,8 @@ class StarterTest {
     /** Returns the arguments for the page's basic blocks and the one with a word, in a new folder and on free ports. */
     private List<String> arguments(String word) throws IOException {
         String yaml = blocks("yaml")
-                .filter(block -> block.contains(word) || block.contains("diagnostics") || block.contains("show-details"))
+                .filter(block ->
+                        block.contains(word) || block.contains("diagnostics") || block.contains("show-details"))
                 .collect(Collectors.joining("---\n"))
                 .replace("dir: data", "dir: " + folder + "/data");
         yaml = Pattern.compile("127.0.0.1:\\d+")
@@ -265,7 +266,8 @@ class StarterTest {
                 "-cp",
                 classPath,
                 "shop.Shop");
-        Process shop = spawn(Stream.concat(java, arguments("diagnostics").stream()).toArray(String[]::new));
+        Process shop =
+                spawn(Stream.concat(java, arguments("diagnostics").stream()).toArray(String[]::new));
         try {
             eventually(() ->
                     !shop.isAlive() || Files.readString(folder.resolve("log")).contains("Started Shop"));
