@@ -31,7 +31,7 @@ Program = list[Any]
 CALLS_MAX = 40
 KILLS_MAX = 3
 _NEVER = "1d"
-_WITHOUT = frozenset({"bug", "defer", "misplaced_continue", "idle", "limit", "heartbeat"})
+_WITHOUT = frozenset({"bug", "defer", "misplaced_continue", "idle", "limit", "heartbeat", "race"})
 
 
 class Translator:

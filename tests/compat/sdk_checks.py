@@ -54,6 +54,7 @@ def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build
     sdk = unpack_release(tmp_path / commit, commit, build.__name__) / build.__name__
     check = sys.executable, "-m", "conformance", "check", "--mode", "standalone"
     check += "--without", "the diagnostic"  # The interpreters of those releases may log nothing.
+    check += "--without", "wins against a later"  # They have no instruction for such a race.
     if commit in RELEASES_WITHOUT_OUTCOME:
         check += "--without", "waits for the outcome of a cancelled step"
     if build is typescript:  # It writes a bigint as a tag, so its own test skips this one too.
