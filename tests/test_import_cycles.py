@@ -32,6 +32,7 @@ SDK_BACK_REFERENCES = {
         "ops.later_calls",
         "ops.map_items",
         "ops.patches",
+        "ops.races",
         "ops.repeated_updates",
         "ops.signal_handlers",
         "ops.updates",
