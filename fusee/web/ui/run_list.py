@@ -19,6 +19,7 @@ from fusee.web.ui.search_field import (
     Meaning,
     as_error_text,
     error_queries,
+    finds_runs,
     is_query,
     meaning_of,
     newest,
@@ -88,13 +89,11 @@ async def _runs_of(
     if not wanted.q:
         return await page_of(Meaning(wanted.query))
     meaning = await meaning_of(call, wanted.q)
-    try:
-        return await page_of(meaning)
-    except BadQuery:
-        # A part of a message, such as `code=503`, may have the syntax of a query.
-        if is_query(wanted.q) and (other := await as_error_text(call, wanted.q)).is_error_text:
-            return await page_of(other)
-        raise
+    # A part of a message, such as `code=503`, may have the syntax of a query.
+    if is_query(wanted.q) and not meaning.names_ids and not await finds_runs(call, wanted.q):
+        other = await as_error_text(call, wanted.q)
+        meaning = other if other.is_error_text else meaning
+    return await page_of(meaning)
 
 
 def _dismissals(call: PageCall, rows: list[RunListRow]) -> list[str]:

@@ -107,6 +107,14 @@ def is_query(text: str) -> bool:
     return True
 
 
+async def finds_runs(call: PageCall, query: str) -> bool:
+    """Return whether the engine accepts a query, and has a run for it."""
+    try:
+        return bool(await newest(call, query))
+    except BadQuery:
+        return False
+
+
 async def newest(call: PageCall, query: str) -> list[RunListRow]:
     """Return the newest run of a query, if there is one."""
     return (await call.target.call(ListRunsRequest(query, 1))).rows

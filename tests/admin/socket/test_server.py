@@ -83,7 +83,7 @@ def test_the_owner_answers_every_request(tmp_path):
         assert isinstance(runs, RunListReply)
         assert [row.id for row in runs.rows] == ["order/1"]
         assert ask(tmp_path, AskCount("status = 'failed'")) == CountReply(RunCount(0))
-        refused = ask(tmp_path, AskCount("Nothing = 1"))
+        refused = ask(tmp_path, AskCount("run.nothing = 1"))
         assert isinstance(refused, Refusal)
         assert refused.kind == RefusalKind.BAD_QUERY
 

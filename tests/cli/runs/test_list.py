@@ -109,7 +109,7 @@ def test_a_list_with_a_limit_says_how_to_go_on(fusee, sizes):
     assert "belongs to another query" in other.stderr
 
 
-@pytest.mark.parametrize("query", ["status = ", "Siez = 1", "Size = 'x'"])
+@pytest.mark.parametrize("query", ["status = ", "NOT Siez = 1", "Size = 'x'"])
 def test_a_query_that_makes_no_sense_is_wrong_usage_and_shows_the_place(fusee, sizes, query):
     directory, _ = sizes
 
