@@ -13,7 +13,6 @@ import pytest
 import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
-from fusee.io.host.user_token import create_token
 from tests.support.children import environment
 from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 from tests.support.waiting import wait_until
@@ -119,6 +118,8 @@ def test_a_hung_function_is_reported_and_ended_once_the_other_step_has_returned(
 
 @pytest.mark.slow
 def test_an_input_that_kills_a_step_worker_of_the_last_release_fails_only_its_step(tmp_path):
+    from fusee.io.host.user_token import create_token  # That release imports this file too.
+
     folder, log = str(tmp_path), tmp_path / "log"
     variables = release_environment(unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE))
     (tmp_path / "token").write_text(create_token())
