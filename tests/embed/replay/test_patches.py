@@ -226,6 +226,7 @@ async def test_an_older_run_that_gets_both_answers_at_two_places_warns_once(
     assert all(text.count("test_patches.py:") == 2 for text in said)
 
 
+@pytest.mark.since_level(9, "the places of a patch share its old branch")
 @pytest.mark.parametrize("places", ["both", "helper"])
 @in_loop
 async def test_a_second_place_follows_the_first_until_the_next_round(places):
