@@ -10,6 +10,7 @@ import sys
 
 import pytest
 
+from fusee.io.host.user_token import create_token
 from tests.compat.trees import output_of
 from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, releases_since, unpack_release
 
@@ -20,6 +21,9 @@ RELEASES_WITHOUT_OUTCOME = (FIVE_LANGUAGES_RELEASE, "dc66346a")
 
 def typescript(sdk):
     (sdk / "node_modules").symlink_to(ROOT / "typescript/node_modules")
+    # Its step worker does not find the default token, so it takes the changelog's upgrade step.
+    main, start = sdk / "test/conformance/main.ts", "StepWorker.start({"
+    main.write_text(main.read_text().replace(start, f"{start} token: {create_token()!r},"))
     # The release's other tests import the code of its manual.
     project = {"extends": "./tsconfig.json", "include": ["test/conformance"]}
     (sdk / "interpreter.json").write_text(json.dumps(project))
