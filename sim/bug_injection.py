@@ -1,11 +1,11 @@
 """Inject a deliberate bug into a module of Fusee while it is imported.
 
-Fusee has no test switches. A bug file names a module, and replaces either one fragment of its
+Fusee has no test switches. A bug names a module, and replaces either one fragment of its
 source or one function. An import hook compiles the changed source, without writing files or using
 the bytecode cache.
 
 A fragment must match exactly once. If the code has changed under a bug, the result is an error that
-names both files, never a run without the bug.
+names the bug and the file, never a run without the bug.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def changed_source(bug: Bug, source: str, path: str) -> str:
     count = source.count(bug.fragment)
     if count != 1:
         raise BugDoesNotFit(
-            f"{bug.file}: FRAGMENT matches {count} times in {path}, and must match once"
+            f"bug {bug.name}: the fragment matches {count} times in {path}, and must match once"
         )
     return source.replace(bug.fragment, bug.instead)
 
@@ -46,7 +46,7 @@ def _with_function(bug: Bug, source: str, path: str) -> str:
     found = [node for name, node in _functions(ast.parse(source).body, "") if name == bug.function]
     if len(found) != 1:
         raise BugDoesNotFit(
-            f"{bug.file}: FUNCTION {bug.function} is defined {len(found)} times in {path}"
+            f"bug {bug.name}: the function {bug.function} is defined {len(found)} times in {path}"
         )
     node = found[0]
     first = min([node.lineno, *(d.lineno for d in node.decorator_list)]) - 1
@@ -101,7 +101,7 @@ class Finder(MetaPathFinder):
             return None
         spec = PathFinder.find_spec(fullname, path, target)
         if spec is None or spec.origin is None:
-            raise BugDoesNotFit(f"{self.bug.file}: there is no module {fullname}")
+            raise BugDoesNotFit(f"bug {self.bug.name}: there is no module {fullname}")
         return spec_from_file_location(
             fullname,
             spec.origin,
@@ -114,7 +114,7 @@ def install(bug: Bug) -> Finder:
     """Put a bug into its module, which nobody may have imported yet."""
     if bug.module in sys.modules:
         raise BugDoesNotFit(
-            f"{bug.file}: {bug.module} is imported already; a bug needs a fresh process"
+            f"bug {bug.name}: {bug.module} is imported already; a bug needs a fresh process"
         )
     finder = Finder(bug)
     sys.meta_path.insert(0, finder)
@@ -128,11 +128,11 @@ def source_path(bug: Bug) -> str:
     for depth in range(1, len(parts) + 1):
         spec = PathFinder.find_spec(".".join(parts[:depth]), path)
         if spec is None:
-            raise BugDoesNotFit(f"{bug.file}: there is no module {bug.module}")
+            raise BugDoesNotFit(f"bug {bug.name}: there is no module {bug.module}")
         path = spec.submodule_search_locations
         if depth == len(parts) and spec.origin is not None:
             return spec.origin
-    raise BugDoesNotFit(f"{bug.file}: {bug.module} has no source")
+    raise BugDoesNotFit(f"bug {bug.name}: {bug.module} has no source")
 
 
 def check_fits(bug: Bug) -> None:
@@ -142,8 +142,8 @@ def check_fits(bug: Bug) -> None:
         source = file.read()
     changed = changed_source(bug, source, path)
     if changed == source:
-        raise BugDoesNotFit(f"{bug.file}: changes nothing")
+        raise BugDoesNotFit(f"bug {bug.name}: changes nothing")
     try:
         compile(changed, path, "exec", dont_inherit=True)
     except SyntaxError as error:
-        raise BugDoesNotFit(f"{bug.file}: does not compile: {error}") from error
+        raise BugDoesNotFit(f"bug {bug.name}: does not compile: {error}") from error

@@ -96,7 +96,7 @@ def play_scenario(name: str, bugs: str) -> str:
     except subprocess.TimeoutExpired:
         if declares_hang(bugs):
             return "caught"
-        return f"error: timed out after {SCENARIO_S_MAX:g} s, and the bug does not declare HANGS"
+        return f"error: timed out after {SCENARIO_S_MAX:g} s, and the bug does not declare a hang"
     return verdict_of(ended.returncode, ended.stdout + ended.stderr)
 
 
@@ -136,7 +136,7 @@ def seeds_to_catch(
             return seed - start + 1, found[0].violations[0] if found[0].violations else ""
     if sound is not None:
         sound.close()
-    note = f"{timeouts} seeds timed out, and the bug does not declare HANGS"
+    note = f"{timeouts} seeds timed out, and the bug does not declare a hang"
     return None, note if timeouts else ""
 
 

@@ -88,7 +88,7 @@ def _check_applied(finders: list[Finder]) -> None:
     for finder in finders:
         if not finder.is_applied:
             raise sim.bug_injection.BugDoesNotFit(
-                f"{finder.bug.file}: the level never imports {finder.bug.module}"
+                f"bug {finder.bug.name}: the level never imports {finder.bug.module}"
             )
 
 

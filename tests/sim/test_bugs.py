@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 from dataclasses import replace
+from importlib import import_module
 
 import pytest
 
@@ -22,7 +23,6 @@ BUGS = sim.bugs.names()
 CHECKERS = sim.bugs.names(checkers=True)
 TOY = Bug(
     name="toy",
-    file="sim/bugs/toy.py",
     description="A toy.",
     module="tests.sim.toy",
     level="byte",
@@ -79,8 +79,8 @@ def test_a_fragment_is_replaced():
 
 
 @pytest.mark.parametrize(("fragment", "count"), [("return 5", 0), ("return", 2)])
-def test_a_fragment_that_does_not_match_once_names_the_files(fragment, count):
-    said = f"sim/bugs/toy.py: FRAGMENT matches {count} times in toy.py"
+def test_a_fragment_that_does_not_match_once_names_the_file(fragment, count):
+    said = f"bug toy: the fragment matches {count} times in toy.py"
     with pytest.raises(sim.bug_injection.BugDoesNotFit, match=said):
         sim.bug_injection.changed_source(replace(TOY, fragment=fragment), SOURCE, "toy.py")
 
@@ -97,9 +97,9 @@ def test_a_function_is_replaced_with_its_decorators():
     assert namespace["g"]() == 0
 
 
-def test_a_function_that_is_not_there_names_the_files():
+def test_a_function_that_is_not_there_names_the_file():
     with pytest.raises(
-        sim.bug_injection.BugDoesNotFit, match=r"FUNCTION A.h is defined 0 times in toy.py"
+        sim.bug_injection.BugDoesNotFit, match=r"the function A.h is defined 0 times in toy.py"
     ):
         sim.bug_injection.changed_source(replace(TOY, function="A.h"), SOURCE, "toy.py")
 
@@ -120,7 +120,19 @@ def test_a_bug_that_does_not_compile_is_refused():
         sim.bug_injection.check_fits(bug)
 
 
-def test_no_bug_has_the_name_of_another():
+def test_no_bug_has_the_name_of_another(monkeypatch):
+    monkeypatch.setattr("sim.bugs.log.BUGS", (TOY, replace(TOY, instead="return 3")))
+
+    with pytest.raises(ValueError, match="two bugs have the name toy"):
+        sim.bugs.by_name.__wrapped__()
+
+
+def test_each_bug_is_listed_under_the_package_that_it_changes():
+    for bug in map(sim.bugs.load, BUGS):
+        assert bug in import_module(f"sim.bugs.{bug.module.split('.')[1]}").BUGS, bug.name
+
+
+def test_an_unknown_bug_is_refused():
     with pytest.raises(sim.bugs.UnknownBug, match="there is no bug 'nobody'"):
         sim.bugs.load("nobody")
 
@@ -159,8 +171,8 @@ def test_every_bug_of_a_checker_is_noticed(name):
     assert notice(sim.bugs.load(name)).startswith("noticed")
 
 
-def declare_hang(monkeypatch: pytest.MonkeyPatch, module: str) -> None:
-    monkeypatch.setattr(f"sim.bugs.{module}.HANGS", "It loops for ever.", raising=False)
+def declare_hang(monkeypatch: pytest.MonkeyPatch, bug: Bug) -> None:
+    monkeypatch.setitem(sim.bugs.by_name(), bug.name, replace(bug, hangs="It loops for ever."))
 
 
 @pytest.mark.real
@@ -169,7 +181,7 @@ def test_a_scenario_that_times_out_catches_only_a_bug_that_declares_a_hang(monke
     monkeypatch.setattr(sim.bug_table, "SCENARIO_S_MAX", 0)
 
     assert play_scenario(bug.scenario, bug.name).startswith("error: timed out")
-    declare_hang(monkeypatch, f"log.{bug.name}")
+    declare_hang(monkeypatch, bug)
     assert play_scenario(bug.scenario, bug.name) == "caught"
 
 
@@ -197,9 +209,9 @@ def test_a_seed_that_times_out_catches_only_a_bug_that_declares_a_hang(monkeypat
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
     monkeypatch.setattr(sim.bug_table, "SEED_S_MAX", 0.1)
 
-    said = "3 seeds timed out, and the bug does not declare HANGS"
+    said = "3 seeds timed out, and the bug does not declare a hang"
     assert seeds_to_catch(bug.name, "odd.hanging", 0, 100) == (None, said)
-    declare_hang(monkeypatch, f"log.{bug.name}")
+    declare_hang(monkeypatch, bug)
     assert seeds_to_catch(bug.name, "odd.hanging", 0, 100)[0] == 1
 
 

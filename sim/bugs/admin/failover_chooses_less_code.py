@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned failover may choose a replica that lacks code (AD-22)."
-MODULE = "fusee.admin.status.candidates"
-FRAGMENT = "len(replica.missing_code), *lag"
-INSTEAD = "0, *lag"
-LEVEL = "health"
-SCENARIO = "the_successor_has_the_code"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned failover may choose a replica whose engine cannot lead (AD-20)."
-MODULE = "fusee.admin.status.candidates"
-FRAGMENT = "    elif obstacle:"
-INSTEAD = "    elif False:"
-LEVEL = "health"
-SCENARIO = "a_blocked_backup_is_not_healthy"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica that lacks code is no successor, so a rollback cannot end (AD-22)."
-MODULE = "fusee.admin.status.candidates"
-FRAGMENT = "    elif replica.write_obstacle:"
-INSTEAD = "    elif replica.write_obstacle or replica.missing_code:"
-LEVEL = "health"
-SCENARIO = "the_successor_has_the_code"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The status does not compare the settings of the replicas (AD-21)."
-MODULE = "fusee.admin.status.takeover"
-FRAGMENT = "if said.settings is not None}"
-INSTEAD = "if said.is_leading}"
-LEVEL = "health"
-SCENARIO = "other_settings_and_code_are_not_healthy"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned failover may choose a replica that lacks the key in use (AD-20)."
-MODULE = "fusee.admin.status.candidates"
-FRAGMENT = "key_in_use in replica.key_ids and replica.key_id"
-INSTEAD = "replica.key_id"
-LEVEL = "health"
-SCENARIO = "the_successor_has_the_key_in_use"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned failover may choose a replica that is not allowed to encrypt (AD-20)."
-MODULE = "fusee.admin.status.candidates"
-FRAGMENT = " and replica.key_id):"
-INSTEAD = "):"
-LEVEL = "health"
-SCENARIO = "the_successor_may_use_its_key"

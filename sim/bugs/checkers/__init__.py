@@ -1,1 +1,0 @@
-"""Bugs of what watches: a campaign must notice these too."""

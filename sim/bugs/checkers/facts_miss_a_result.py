@@ -1,7 +1,0 @@
-DESCRIPTION = "The fact index skips results at position 2."
-MODULE = "sim.checkers.facts"
-FRAGMENT = "            case Completed():"
-INSTEAD = "            case Completed() if record.position != 2:"
-LEVEL = "full"
-SCENARIO = "results_are_recorded_before_they_are_used"
-NOTICED = "violation"

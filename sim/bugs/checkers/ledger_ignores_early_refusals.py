@@ -1,7 +1,0 @@
-DESCRIPTION = "The ledger counts rejections without checking that their reason is durable."
-MODULE = "sim.checkers.ledger"
-FRAGMENT = "        if run not in rests_on:"
-INSTEAD = "        if run not in rests_on and not self.refusals:"
-LEVEL = "full"
-SCENARIO = "outputs_wait_for_the_disk"
-NOTICED = "canary:refusal_early"

@@ -1,7 +1,0 @@
-DESCRIPTION = "The checker treats every armed timer as the engine's own."
-MODULE = "sim.checkers.stale_timers"
-FRAGMENT = "key.position in (PREFETCH_POSITION, TRIAL_POSITION):"
-INSTEAD = "key.position >= 0 or key.position in (PREFETCH_POSITION, TRIAL_POSITION):"
-LEVEL = "full"
-SCENARIO = "timers_end_with_their_run"
-NOTICED = "canary:leftover_timer"

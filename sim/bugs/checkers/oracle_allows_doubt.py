@@ -1,7 +1,0 @@
-DESCRIPTION = "The oracle accepts a log whose end is in doubt although nothing is damaged."
-MODULE = "sim.checkers.reopen_result"
-FRAGMENT = "    if forecast.must_be_certain and not end.is_certain:"
-INSTEAD = "    if forecast.must_be_certain and not (end.is_certain or recovered.reports):"
-LEVEL = "byte"
-SCENARIO = "torn_ends_are_certain"
-NOTICED = "canary:torn_taken_for_damage"

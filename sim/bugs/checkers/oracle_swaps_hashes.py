@@ -1,7 +1,0 @@
-DESCRIPTION = "The oracle looks for the end of the chain one frame early."
-MODULE = "sim.checkers.written_frames"
-FRAGMENT = "        hashes = [frame.envelope.hash for frame in self.frames]"
-INSTEAD = "        hashes = [frame.envelope.prev_local for frame in self.frames]"
-LEVEL = "byte"
-SCENARIO = "torn_ends_are_certain"
-NOTICED = "violation"

@@ -1,7 +1,0 @@
-DESCRIPTION = "The checker accepts any step input from a replay."
-MODULE = "sim.checkers.replay_inputs"
-FRAGMENT = "given = step.task.call.given"
-INSTEAD = "given = None"
-LEVEL = "full"
-SCENARIO = "draws_are_made_once"
-NOTICED = "canary:draw_made_again"

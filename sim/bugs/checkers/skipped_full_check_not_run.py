@@ -1,7 +1,0 @@
-DESCRIPTION = "The simulator does not run the full check that a steady replica has skipped."
-MODULE = "sim.protocol.short_path"
-FRAGMENT = "    if state.is_steady:\n"
-INSTEAD = "    if False:\n"
-LEVEL = "protocol"
-SCENARIO = "the_short_path_skips_no_work"
-NOTICED = "canary:vr_read_stays_on_short_path"

@@ -1,7 +1,0 @@
-DESCRIPTION = "The checker lets two processes write in one view."
-MODULE = "sim.checkers.views"
-FRAGMENT = "view > self._before"
-INSTEAD = "view >= self._before"
-LEVEL = "full"
-SCENARIO = "each_process_leads_its_own_view"
-NOTICED = "canary:view_not_persisted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replacement is called done while the group may still need the old member (M-6)."
-MODULE = "fusee.cli.cluster.replace"
-FRAGMENT = "    await wait_for_primary(target, (address,), epoch, deadline + grace.extra_s)\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "the_replaced_may_go_when_it_is_done"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A bulk call begins more requests at once than fit into a time slice (BK-5)."
-MODULE = "fusee.client.bulk"
-FRAGMENT = "min(fitting, REQUESTS_MAX)"
-INSTEAD = "REQUESTS_MAX"
-LEVEL = "full"
-SCENARIO = "many_cancellations_keep_their_pace"
-EQUIVALENT = "Other work only waits longer for the loop."

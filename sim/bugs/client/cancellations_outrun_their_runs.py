@@ -1,7 +1,0 @@
-DESCRIPTION = "Callers cancel parked runs faster than those runs can end (PK-10)."
-MODULE = "fusee.client.handlers.control"
-FRAGMENT = "await local.wait_for_backlog(request.workflow_id)"
-INSTEAD = "pass"
-LEVEL = "full"
-SCENARIO = "many_cancellations_keep_their_pace"
-EQUIVALENT = "It only costs memory, and a random seed has few runs."

@@ -1,6 +1,0 @@
-DESCRIPTION = "The newest item is looked up before the earlier appends have committed (IT-7)."
-MODULE = "fusee.client.streams"
-FRAGMENT = "    if request.is_latest:  #"
-INSTEAD = "    if False:  #"
-LEVEL = "streams_cluster"
-SCENARIO = "the_latest_item_is_not_stale"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A list does not wait until the run store has what was committed before it."
-MODULE = "fusee.client.search"
-FRAGMENT = "        self._store.when_applied(op, then)"
-INSTEAD = "        then(None)"
-LEVEL = "full"
-SCENARIO = "lists_hold_what_was_acknowledged"

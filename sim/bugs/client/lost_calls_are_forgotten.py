@@ -1,6 +1,0 @@
-DESCRIPTION = "When the connection to the primary breaks, its pending calls keep waiting."
-MODULE = "fusee.client.forwarding"
-FRAGMENT = " if is_lost(call.slot)]"
-INSTEAD = " if call.is_unlimited and is_lost(call.slot)]"
-LEVEL = "cluster"
-SCENARIO = "calls_survive_their_primary"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Reading ends with a run that continues as new (IT-9)."
-MODULE = "fusee.embed.streams"
-FRAGMENT = "self._request = None if page.status else request.after_page(page)"
-INSTEAD = "self._request = None if page.status or page.ordinal > 1 else request.after_page(page)"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

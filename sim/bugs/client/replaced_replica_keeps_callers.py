@@ -1,6 +1,0 @@
-DESCRIPTION = "Calls at a replaced replica keep searching for a primary (CA-11)."
-MODULE = "fusee.client.router"
-FRAGMENT = "        return not self._roles.is_replaced\n"
-INSTEAD = "        return True\n"
-LEVEL = "cluster"
-SCENARIO = "replaced_replicas_release_callers"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A signal is acknowledged when it is appended."
-MODULE = "fusee.client.handlers.messages"
-FRAGMENT = "    await local.committed(signalled.ticket)"
-INSTEAD = ""
-LEVEL = "full"
-SCENARIO = "outputs_wait_for_the_disk"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A page ends its stream although a reset has committed while the page waited (IT-7)."
-MODULE = "fusee.client.streams"
-FRAGMENT = "    if page.status and not request.is_latest:"
-INSTEAD = "    if False:"
-LEVEL = "streams_server"
-SCENARIO = "a_reader_follows_a_reset_that_is_committing"

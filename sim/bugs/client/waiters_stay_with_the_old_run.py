@@ -1,6 +1,0 @@
-DESCRIPTION = "A caller that waits for a run gets its end, although a successor continues it."
-MODULE = "fusee.client.handlers.reads"
-FRAGMENT = "        if found.closed_status is not _CONTINUED and not may_be_reset:"
-INSTEAD = "        if not may_be_reset:"
-LEVEL = "full"
-SCENARIO = "runs_continue_without_a_gap"

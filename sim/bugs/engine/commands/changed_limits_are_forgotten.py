@@ -1,6 +1,0 @@
-DESCRIPTION = "A new reign ignores the recorded changes of limits (LM-5)."
-MODULE = "fusee.engine.commands.limits"
-FRAGMENT = "core.permits.set_overrides(_stored(core).rules)"
-INSTEAD = "core.permits.set_overrides(())"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

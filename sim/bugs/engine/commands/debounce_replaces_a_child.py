@@ -1,6 +1,0 @@
-DESCRIPTION = "A debounced input goes to a child, which its parent then ends (QU-9)."
-MODULE = "fusee.engine.commands.debounce"
-FRAGMENT = " or is_owned"
-INSTEAD = ""
-LEVEL = "model"
-SCENARIO = "the_last_debounced_input_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A debounced input goes to a run with a shorter queue_timeout (QU-9)."
-MODULE = "fusee.engine.commands.debounce"
-FRAGMENT = "records += _change_place(core, run, state, queue, now_us)"
-INSTEAD = "pass"
-LEVEL = "model"
-SCENARIO = "the_last_debounced_input_runs"

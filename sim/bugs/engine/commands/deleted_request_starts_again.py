@@ -1,6 +1,0 @@
-DESCRIPTION = "The row of a deleted ID keeps none of its requests (ID-5)."
-MODULE = "fusee.engine.projection.retention"
-FRAGMENT = "    if run.request & LONG_TAG:"
-INSTEAD = "    if False:"
-LEVEL = "model"
-SCENARIO = "a_deleted_run_is_not_started_again"

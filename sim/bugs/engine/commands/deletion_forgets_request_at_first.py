@@ -1,6 +1,0 @@
-DESCRIPTION = "A deleted run's request is known only once the store has the deletion (ID-5)."
-MODULE = "fusee.engine.runs.run_table"
-FRAGMENT = "        if gone := self._gone.get(workflow_id):"
-INSTEAD = "        if gone := {}:"
-LEVEL = "model"
-SCENARIO = "a_deleted_run_is_not_started_again"

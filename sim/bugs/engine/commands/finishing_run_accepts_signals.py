@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that only waits for a step acknowledges a client's signal (SG-8)."
-MODULE = "fusee.engine.commands.signal"
-FRAGMENT = "        check_call(core, run, signals, name)\n"
-INSTEAD = "        pass\n"
-LEVEL = "model"
-SCENARIO = "signals_are_read_or_reported"

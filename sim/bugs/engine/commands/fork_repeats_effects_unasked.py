@@ -1,6 +1,0 @@
-DESCRIPTION = "A fork repeats a step with effects, although its caller has not confirmed it (RE-7)."
-MODULE = "fusee.engine.commands.fork"
-FRAGMENT = "    reset.check_confirmed(core, source, planned, confirmed_to)\n"
-INSTEAD = ""
-LEVEL = "model"
-SCENARIO = "a_fork_shares_the_children_of_its_source"

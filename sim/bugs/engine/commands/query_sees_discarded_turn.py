@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that was closed while it was held answers a query from the discarded turn."
-MODULE = "fusee.engine.commands.query"
-FRAGMENT = "    return program.ending is not None and bool(program.ending.hold)"
-INSTEAD = "    return False"
-LEVEL = "model"
-SCENARIO = "query_answers_are_recorded_states"

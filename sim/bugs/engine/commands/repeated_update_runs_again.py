@@ -1,6 +1,0 @@
-DESCRIPTION = "A run forgets the ID of an update once its handler has ended (UP-3)."
-MODULE = "fusee.engine.commands.update"
-FRAGMENT = "    if entry is not None:\n        return run, entry\n"
-INSTEAD = "    if entry is not None and entry.stage is not UpdateStage.COMPLETED:\n        return run, entry\n"
-LEVEL = "model"
-SCENARIO = "an_accepted_update_runs_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A reset repeats a step under its old idempotency key, as a retry does."
-MODULE = "fusee.engine.commands.reset_plan"
-FRAGMENT = "        if not is_retry:\n            keys ="
-INSTEAD = "        if False:\n            keys ="
-LEVEL = "model"
-SCENARIO = "a_reset_keeps_results_and_signals"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A reset uses a plan that was made before its source got more records (BG-7)."
-MODULE = "fusee.engine.commands.reset_plan"
-FRAGMENT = "return list(encoded_turns(run)) == self._turns"
-INSTEAD = "return True"
-LEVEL = "model"
-SCENARIO = "a_signal_meets_a_planned_reset"

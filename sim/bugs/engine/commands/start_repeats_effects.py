@@ -1,6 +1,0 @@
-DESCRIPTION = "A start without `reuse` follows a run that did not complete, but had effects (ID-3)."
-MODULE = "fusee.engine.commands.reuse"
-FRAGMENT = "            if isinstance(record, Scheduled) and _has_effects(record):"
-INSTEAD = "            if False:"
-LEVEL = "model"
-SCENARIO = "a_start_repeats_no_effects"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that continues another does not learn which updates have run (UP-5)."
-MODULE = "fusee.engine.commands.update"
-FRAGMENT = "[UpdatesKnown(known, core.log.recent_us)] if known else []"
-INSTEAD = "[]"
-LEVEL = "model"
-SCENARIO = "an_accepted_update_runs_once"

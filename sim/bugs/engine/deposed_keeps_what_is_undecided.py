@@ -1,7 +1,0 @@
-DESCRIPTION = "A deposed primary keeps its uncommitted record groups in its runs (V-12)."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "        undo_groups(core.table, undecided)"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "a_deposed_engine_is_as_rebuilt"
-FAILURE = "A deposed primary keeps uncommitted state in memory, and answers from it when it is primary again."

@@ -1,1 +1,0 @@
-"""Bugs of `fusee.engine.encryption`."""

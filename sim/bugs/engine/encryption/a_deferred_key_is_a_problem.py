@@ -1,6 +1,0 @@
-DESCRIPTION = "A key that is not used yet must be on a quorum already: a false alarm (EN-21)."
-MODULE = "fusee.engine.encryption.key_agreement"
-FRAGMENT = "if not (own.key_ids and (is_encrypted or own.wants_encryption)):"
-INSTEAD = "if not own.key_ids:"
-LEVEL = "health"
-SCENARIO = "a_rotation_and_a_deploy_are_healthy"

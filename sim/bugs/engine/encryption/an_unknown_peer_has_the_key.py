@@ -1,6 +1,0 @@
-DESCRIPTION = "A backup assumes that a peer which has not connected has its first key (EN-21)."
-MODULE = "fusee.engine.encryption.key_agreement"
-FRAGMENT = "knows_quorum = 1 + len(self.peers) + self.older >= self.quorum"
-INSTEAD = "knows_quorum = not self.unknown"
-LEVEL = "health"
-SCENARIO = "the_successor_may_use_its_key"

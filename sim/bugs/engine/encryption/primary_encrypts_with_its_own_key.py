@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary encrypts with a key that no other replica has (EN-20)."
-MODULE = "fusee.engine.encryption.policy"
-FRAGMENT = "should_encrypt and _is_key_unsafe(core)"
-INSTEAD = "False"
-LEVEL = "health"
-SCENARIO = "a_replica_with_another_key_is_not_healthy"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A fork takes its source's children for its own, and never gets their results (RE-9)."
-MODULE = "fusee.journal.prefix"
-FRAGMENT = "origin=0 if record.position in started else ordinal"
-INSTEAD = "origin=ordinal"
-LEVEL = "model"
-SCENARIO = "a_fork_shares_the_children_of_its_source"

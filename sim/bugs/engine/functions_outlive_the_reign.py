@@ -1,6 +1,0 @@
-DESCRIPTION = "The running steps of a deposed primary are not asked to stop."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "        core.steps.cut_off()"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "functions_end_with_the_lead"

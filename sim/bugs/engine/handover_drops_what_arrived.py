@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned handover loses a result that waits for its turn."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "                record_inbox(self._core, run)"
-INSTEAD = "                pass"
-LEVEL = "cluster"
-SCENARIO = "functions_end_before_the_lead"

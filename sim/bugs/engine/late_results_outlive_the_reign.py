@@ -1,6 +1,0 @@
-DESCRIPTION = "Attempts from an earlier reign stay registered, so their late results count."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "    run.in_flight = {}  # Late results"
-INSTEAD = "    # Late results"
-LEVEL = "cluster"
-SCENARIO = "functions_end_with_the_lead"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replay in time slices goes on after its primary was deposed (BG-3)."
-MODULE = "fusee.engine.core"
-FRAGMENT = "        self.gate.end_reign()\n        self.requeue_replays()\n"
-INSTEAD = "        self.gate.end_reign()\n"
-LEVEL = "cluster"
-SCENARIO = "a_deposition_ends_long_replays"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Cancelling a completion records nothing, so its token can still be used (CP-2)."
-MODULE = "fusee.engine.ops.completion"
-FRAGMENT = "        if is_pending and not has_arrived(run, op.position):"
-INSTEAD = "        if False:"
-LEVEL = "model"
-SCENARIO = "a_cancellation_revokes_a_token"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A full mailbox refuses the signal for which its run waits (SG-6)."
-MODULE = "fusee.engine.ops.wait"
-FRAGMENT = "    if is_full and not _may_use_reserve(run, signals, name, count, size_bytes):"
-INSTEAD = "    if is_full:"
-LEVEL = "full"
-SCENARIO = "a_full_mailbox_takes_the_awaited_signal"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A message to another run is recorded, but the waiting run is not woken."
-MODULE = "fusee.engine.ops.message"
-FRAGMENT = "        offer(core, receiver, message.name)"
-INSTEAD = "        pass"
-LEVEL = "full"
-SCENARIO = "messages_wake_their_reader"

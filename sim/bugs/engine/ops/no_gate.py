@@ -1,6 +1,0 @@
-DESCRIPTION = "A step starts as soon as it is called, before its scheduled record is durable (E-1)."
-MODULE = "fusee.engine.ops.step"
-FRAGMENT = "elif ticket > core.gate.committed and"
-INSTEAD = "elif ticket > core.log.appended and"
-LEVEL = "full"
-SCENARIO = "outputs_wait_for_the_disk"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A deposed primary forwards the value of a call whose items are lost (SW-4)."
-MODULE = "fusee.engine.ops.step"
-FRAGMENT = "    if task.was_interrupted or task.writer:"
-INSTEAD = "    if task.was_interrupted:"
-LEVEL = "streams_cluster"
-SCENARIO = "an_outcome_needs_its_items"

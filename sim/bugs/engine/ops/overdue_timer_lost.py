@@ -1,6 +1,0 @@
-DESCRIPTION = "A timer that became due while no process was running is not armed."
-MODULE = "fusee.engine.ops.sleep"
-FRAGMENT = "    if op.due_us:"
-INSTEAD = "    if op.due_us > core.log.now_us():"
-LEVEL = "full"
-SCENARIO = "overdue_timers_fire"

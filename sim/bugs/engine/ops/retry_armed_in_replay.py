@@ -1,6 +1,0 @@
-DESCRIPTION = "An attempt that fails during a replay has its retry armed twice (J-10)."
-MODULE = "fusee.engine.ops.step"
-FRAGMENT = "    if program is None or program.machine.replaying:"
-INSTEAD = "    if program is None:"
-LEVEL = "full"
-SCENARIO = "one_failure_has_one_retry"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A retry without delay starts before the failure ahead of it is durable."
-MODULE = "fusee.engine.ops.step"
-FRAGMENT = "        core.gate.when(run.last_ticket, start_attempt, (core, run, op))"
-INSTEAD = "        start_attempt((core, run, op))"
-LEVEL = "full"
-SCENARIO = "attempts_are_counted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that continues as a new one keeps the signals that it has not read."
-MODULE = "fusee.engine.ops.continue_as_new"
-FRAGMENT = "    left = [signals.received[number] for number in numbers]"
-INSTEAD = "    left: list[SignalReceived] = []"
-LEVEL = "full"
-SCENARIO = "runs_continue_without_a_gap"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A wait whose timer has fired times out, although its signal has come since (SG-4)."
-MODULE = "fusee.engine.ops.wait"
-FRAGMENT = "        yields = bool(signals.unread.get(op.name))\n"
-INSTEAD = "        yields = False\n"
-LEVEL = "model"
-SCENARIO = "accepted_signals_reach_the_code"

@@ -1,6 +1,0 @@
-DESCRIPTION = "After a reset, a refused start that the code has cancelled is sent again (CH-5)."
-MODULE = "fusee.engine.outbox.requests"
-FRAGMENT = "    if call.position in (links.cancelled or ()):"
-INSTEAD = "    if False:"
-LEVEL = "model"
-SCENARIO = "a_reset_does_not_start_a_cancelled_child"

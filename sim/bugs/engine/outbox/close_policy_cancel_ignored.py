@@ -1,6 +1,0 @@
-DESCRIPTION = "The end of a parent does not cancel a child whose close policy asks for that (CH-3)."
-MODULE = "fusee.engine.outbox.receiver"
-FRAGMENT = "        cancel(core, child, message.reason)"
-INSTEAD = "        pass"
-LEVEL = "model"
-SCENARIO = "cancellations_reach_their_runs"

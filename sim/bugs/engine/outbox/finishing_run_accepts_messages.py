@@ -1,6 +1,0 @@
-DESCRIPTION = "A run without code acknowledges a signal that comes from another worker (SG-8)."
-MODULE = "fusee.engine.outbox.receiver"
-FRAGMENT = "        check_message(run, signals, message.name)\n"
-INSTEAD = ""
-LEVEL = "model_server"
-SCENARIO = "workers_refuse_unreadable_signals"

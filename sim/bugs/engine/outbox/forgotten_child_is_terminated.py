@@ -1,6 +1,0 @@
-DESCRIPTION = "A parent that returns terminates a child that it has never awaited (CH-12)."
-MODULE = "fusee.engine.outbox.forgotten"
-FRAGMENT = "            unreleased.add(key)"
-INSTEAD = "            pass"
-LEVEL = "model"
-SCENARIO = "a_forgotten_child_finishes"

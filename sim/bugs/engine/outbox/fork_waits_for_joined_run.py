@@ -1,6 +1,0 @@
-DESCRIPTION = "A fork waits for a cancelled run that its source had only joined (CH-5)."
-MODULE = "fusee.engine.outbox.receiver"
-FRAGMENT = " and not message.is_joined"
-INSTEAD = ""
-LEVEL = "model"
-SCENARIO = "a_fork_leaves_a_joined_run"

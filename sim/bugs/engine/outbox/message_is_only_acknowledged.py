@@ -1,6 +1,0 @@
-DESCRIPTION = "A signal from another run gets its receipt, but the receiver records nothing (OB-2)."
-MODULE = "fusee.engine.outbox.receiver"
-FRAGMENT = "    if signal_id not in signals.ids:\n"
-INSTEAD = "    if False:\n"
-LEVEL = "model_server"
-SCENARIO = "workers_deliver_a_repeated_message"

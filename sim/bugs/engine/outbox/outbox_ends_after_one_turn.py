@@ -1,6 +1,0 @@
-DESCRIPTION = "A closed run's outbox gets only one turn, so later children stay open (OB-6)."
-MODULE = "fusee.engine.outbox.dispatch"
-FRAGMENT = "    if links.is_due:\n        core.queue(run)\n"
-INSTEAD = "    if links.is_due and run.is_open:\n        core.queue(run)\n"
-LEVEL = "model"
-SCENARIO = "close_policies_reach_every_child"

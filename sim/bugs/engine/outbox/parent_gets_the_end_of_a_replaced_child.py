@@ -1,6 +1,0 @@
-DESCRIPTION = "A parent gets the end of a reset child once the run after it is deleted (CN-4)."
-MODULE = "fusee.engine.outbox.receiver"
-FRAGMENT = "core.table.end_of_chain(workflow_id, message.child), False"
-INSTEAD = "core.table.newest_of_chain(workflow_id, message.child), False"
-LEVEL = "model"
-SCENARIO = "a_deleted_successor_is_not_found"

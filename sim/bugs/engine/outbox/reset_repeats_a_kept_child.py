@@ -1,6 +1,0 @@
-DESCRIPTION = "After a reset, a child whose call the reset has kept starts again (CH-11)."
-MODULE = "fusee.engine.outbox.messages"
-FRAGMENT = "since <= call.position and call.ordinal < owner"
-INSTEAD = "call.ordinal < owner"
-LEVEL = "model"
-SCENARIO = "a_parents_next_run_starts_its_children"

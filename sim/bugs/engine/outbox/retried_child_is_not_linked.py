@@ -1,6 +1,0 @@
-DESCRIPTION = "A parent does not link a retried child again, which then outlives it (CH-7)."
-MODULE = "fusee.engine.outbox.reopening"
-FRAGMENT = "    record_in(core, parent, ChildReopened(parent.ordinal, core.log.recent_us, link))\n"
-INSTEAD = ""
-LEVEL = "model"
-SCENARIO = "idle_children_end_with_their_parent"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The second run of a parent cannot use the ID of the first one's child (CH-11)."
-MODULE = "fusee.engine.outbox.messages"
-FRAGMENT = "        if call.ordinal < self.first:"
-INSTEAD = "        if False:"
-LEVEL = "model"
-SCENARIO = "a_parents_next_run_starts_its_children"

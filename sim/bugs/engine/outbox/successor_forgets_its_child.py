@@ -1,6 +1,0 @@
-DESCRIPTION = "A continue-as-new does not mark the children that must end first (CH-12)."
-MODULE = "fusee.engine.outbox.forgotten"
-FRAGMENT = "must_end_first=link in marked"
-INSTEAD = "must_end_first=False"
-LEVEL = "model"
-SCENARIO = "a_forgotten_child_finishes"

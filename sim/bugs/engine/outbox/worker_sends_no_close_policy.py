@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker sends the result of a closed run, but not its close policies (CH-3)."
-MODULE = "fusee.engine.outbox.remote"
-FRAGMENT = "            return close_policy_for(core, run, cause)\n"
-INSTEAD = "            return None\n"
-LEVEL = "model_server"
-SCENARIO = "close_policies_reach_other_workers"

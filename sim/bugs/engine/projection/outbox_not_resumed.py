@@ -1,6 +1,0 @@
-DESCRIPTION = "Recovery forgets that a closed run still has messages to deliver (OB-4)."
-MODULE = "fusee.engine.projection.recovery"
-FRAGMENT = "            if group.marks & OUTBOX:\n"
-INSTEAD = "            if False:\n"
-LEVEL = "model"
-SCENARIO = "children_start_and_report_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Once the store has applied a deletion, a parent gets the superseded end (CN-4)."
-MODULE = "fusee.engine.projection.fold"
-FRAGMENT = "inherits=SUPERSEDED"
-INSTEAD = "inherits=0"
-LEVEL = "model"
-SCENARIO = "a_superseded_end_stays_hidden"

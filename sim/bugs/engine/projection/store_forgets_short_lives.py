@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that ends and is deleted within one transaction leaves no ordinal."
-MODULE = "fusee.engine.projection.fold"
-FRAGMENT = "                self._delete(change.row, change.digest)"
-INSTEAD = "                content -= change.digest"
-LEVEL = "store"
-SCENARIO = "deletions_may_come_again"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A parked run that receives a signal is still stored as parked."
-MODULE = "fusee.engine.projection.fold"
-FRAGMENT = "awake=int(not marks & (CLOSES | PARKS)),"
-INSTEAD = "awake=int(row.awake and not marks & (CLOSES | PARKS)),"
-LEVEL = "store"
-SCENARIO = "parked_runs_are_found_again"

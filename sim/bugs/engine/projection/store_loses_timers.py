@@ -1,6 +1,0 @@
-DESCRIPTION = "A parked run is stored without its due time."
-MODULE = "fusee.engine.projection.fold"
-FRAGMENT = "due_us = last.due_us"
-INSTEAD = "due_us = 0"
-LEVEL = "store"
-SCENARIO = "parked_runs_are_found_again"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The admitter sets an earlier timer, and does not cancel the later one."
-MODULE = "fusee.engine.queues.admitter"
-FRAGMENT = "            self._core.timers.cancel(self._timer)\n        self._timer = TimerKey"
-INSTEAD = "        self._timer = TimerKey"
-LEVEL = "queues"
-SCENARIO = "queues_wake_in_time"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A queue admits the newest run of a key first (QU-5)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "next(iter(lane.in_memory.items()))"
-INSTEAD = "next(reversed(lane.in_memory.items()))"
-LEVEL = "queues_server"
-SCENARIO = "queue_order_holds_over_workers"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The admitter does not learn of a run that joins its queue after a delay (QU-1)."
-MODULE = "fusee.engine.queues.runs"
-FRAGMENT = "self.note(run, records)"
-INSTEAD = "self.note(run, () if state.is_waiting else records)"
-LEVEL = "queues"
-SCENARIO = "queues_wake_in_time"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run gets a slot beyond the bound, and its journal names no lender (QU-17)."
-MODULE = "fusee.engine.queues.runs"
-FRAGMENT = "self._append(run, state, admitted, *loan)"
-INSTEAD = "self._append(run, state, admitted)"
-LEVEL = "queues"
-SCENARIO = "parents_lend_their_slots"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A queue counts as deadlocked although one of its slots will be free (QU-16)."
-MODULE = "fusee.engine.queues.deadlocks"
-FRAGMENT = "self._holders.get(node, ())), size)"
-INSTEAD = "self._holders.get(node, ())), 1)"
-LEVEL = "queues"
-SCENARIO = "a_full_queue_is_no_deadlock"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A queue admits a run while all its slots are taken (QU-2)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "0 < rule.concurrency <= len(self.slots)"
-INSTEAD = "0 < rule.concurrency < len(self.slots)"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new reign does not count the slots of the runs in memory (QU-3)."
-MODULE = "fusee.engine.queues.admitter"
-FRAGMENT = "elif record.has_slot:"
-INSTEAD = "elif False:"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

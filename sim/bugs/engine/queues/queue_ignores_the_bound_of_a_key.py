@@ -1,6 +1,0 @@
-DESCRIPTION = "A queue admits a run whose key is at its bound (QU-2)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "concurrency_per_key <= self._slots_by_key[lane.key]"
-INSTEAD = "concurrency_per_key < self._slots_by_key[lane.key]"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A key that has reached its bound never gets another turn (QU-5)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "        if key in self._blocked:\n            self._unblock(key)\n"
-INSTEAD = ""
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

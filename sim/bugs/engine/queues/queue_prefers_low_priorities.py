@@ -1,6 +1,0 @@
-DESCRIPTION = "A queue admits its lowest priority first (QU-5)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "self._ready[max(self._ready)]"
-INSTEAD = "self._ready[min(self._ready)]"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

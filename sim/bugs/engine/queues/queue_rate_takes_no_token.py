@@ -1,6 +1,0 @@
-DESCRIPTION = "An admission does not use up a token of the rate (QU-6)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "max(self.full_us, record.at_us) + self.rule.interval_us"
-INSTEAD = "max(self.full_us, record.at_us)"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

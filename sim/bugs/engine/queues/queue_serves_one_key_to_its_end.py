@@ -1,6 +1,0 @@
-DESCRIPTION = "A key keeps its turn for as long as it has waiting runs (QU-5)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "            ring.turns.append(lane)\n        elif lane.after is None:"
-INSTEAD = "            ring.turns.appendleft(lane)\n        elif lane.after is None:"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A retried run that is cancelled in its queue ends without its cleanup (QU-15)."
-MODULE = "fusee.engine.queues.runs"
-FRAGMENT = "return run.reset is not None and run.reset.position > 1"
-INSTEAD = "return False"
-LEVEL = "model"
-SCENARIO = "a_queued_retry_cleans_up"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A retried run that reaches its queue_timeout ends without its cleanup (QU-15)."
-MODULE = "fusee.engine.queues.runs"
-FRAGMENT = "if _has_past(run) and core.log"
-INSTEAD = "if status is Status.RUNNING and core.log"
-LEVEL = "model"
-SCENARIO = "a_queued_retry_cleans_up"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Admissions that are on their way to workers do not count against the rate (QU-6)."
-MODULE = "fusee.engine.queues.policy"
-FRAGMENT = "rule.burst - 1 - len(self.granted)"
-INSTEAD = "rule.burst - 1"
-LEVEL = "queues_server"
-SCENARIO = "queue_order_holds_over_workers"

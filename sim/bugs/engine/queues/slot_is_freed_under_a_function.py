@@ -1,6 +1,0 @@
-DESCRIPTION = "The end of a run frees its slot while its function goes on (LM-8)."
-MODULE = "fusee.engine.queues.runs"
-FRAGMENT = "        if queue is None:\n            if self.admitter is not None:"
-INSTEAD = "        if True:\n            if self.admitter is not None:"
-LEVEL = "queues"
-SCENARIO = "a_slot_outlasts_its_run"

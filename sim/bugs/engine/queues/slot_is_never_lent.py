@@ -1,6 +1,0 @@
-DESCRIPTION = "Parents that fill their queue wait for their children for ever (QU-17)."
-MODULE = "fusee.engine.queues.deadlocks"
-FRAGMENT = "confirmed if may_lend else {}"
-INSTEAD = "{}"
-LEVEL = "queues"
-SCENARIO = "parents_lend_their_slots"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new reign does not wake a queue whose waiting runs are all in the store (QU-3)."
-MODULE = "fusee.engine.queues.admitter"
-FRAGMENT = "self._note_change(queue)  # No other event"
-INSTEAD = "# No other event"
-LEVEL = "queues"
-SCENARIO = "queues_wake_in_time"

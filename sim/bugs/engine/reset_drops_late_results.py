@@ -1,6 +1,0 @@
-DESCRIPTION = "A reset repeats a step whose result came after the position of the reset (RE-2)."
-MODULE = "fusee.journal.prefix"
-FRAGMENT = "return is_result or outcome.position in self._seen"
-INSTEAD = "return outcome.position in self._seen"
-LEVEL = "model"
-SCENARIO = "a_reset_keeps_results_and_signals"

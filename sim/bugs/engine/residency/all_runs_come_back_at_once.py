@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary replays all its runs at once, and new work has to wait among them."
-MODULE = "fusee.engine.residency.takeover"
-FRAGMENT = "while len(replaying) < REPLAYS_MAX and"
-INSTEAD = "while"
-LEVEL = "cluster"
-SCENARIO = "new_work_waits_for_few_replays"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A run that keeps its code is not recorded as parked (PK-11)."
-MODULE = "fusee.engine.residency.park"
-FRAGMENT = "        run.parked_op = _NOT_COMMITTED\n"
-INSTEAD = "        if keeps_code:\n            return\n        run.parked_op = _NOT_COMMITTED\n"
-LEVEL = "full"
-SCENARIO = "cached_code_wakes_in_time"
-EQUIVALENT = "The next process only replays the run before it has to."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A stalled primary reports only the steps that still run at its deposition (CL-5)."
-MODULE = "fusee.engine.residency.stall_reports"
-FRAGMENT = "(*stalled.ended, *running)"
-INSTEAD = "running"
-LEVEL = "cluster"
-SCENARIO = "a_writer_that_ends_in_its_stall_is_held"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

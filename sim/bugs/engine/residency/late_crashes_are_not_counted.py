@@ -1,7 +1,0 @@
-DESCRIPTION = "A step that has survived for 10 s is never suspected again (CL-8, CL-9)."
-MODULE = "fusee.engine.residency.crash_loop"
-FRAGMENT = "    return Resumed(now_us, 0, late=late)"
-INSTEAD = "    return Resumed(now_us, 0)"
-LEVEL = "cluster"
-SCENARIO = "a_step_that_kills_each_primary_late_is_held"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

@@ -1,7 +1,0 @@
-DESCRIPTION = "One stall in a trial holds a run, although other runs had steps running (CL-7)."
-MODULE = "fusee.engine.residency.stall_reports"
-FRAGMENT = "(BLAME_MAX if len(by_run) == 1 else 1)"
-INSTEAD = "BLAME_MAX"
-LEVEL = "cluster"
-SCENARIO = "one_stall_beside_a_trial_holds_nothing"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

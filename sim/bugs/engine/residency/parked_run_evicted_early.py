@@ -1,6 +1,0 @@
-DESCRIPTION = "A parked run leaves memory before the store has its last records."
-MODULE = "fusee.engine.residency.park"
-FRAGMENT = "        if run.parked_op > core.table.index.applied_op:"
-INSTEAD = "        if run.parked_op > core.log.committed_op:"
-LEVEL = "full"
-SCENARIO = "only_stored_runs_leave_memory"

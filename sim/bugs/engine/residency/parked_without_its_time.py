@@ -1,6 +1,0 @@
-DESCRIPTION = "A run is parked as if only a signal could wake it."
-MODULE = "fusee.engine.residency.park"
-FRAGMENT = "Parked(core.log.now_us(), due_us, sites, awaited, pending)"
-INSTEAD = "Parked(core.log.now_us())"
-LEVEL = "full"
-SCENARIO = "parked_runs_wake_in_time"

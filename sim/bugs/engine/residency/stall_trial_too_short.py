@@ -1,7 +1,0 @@
-DESCRIPTION = "A trial for stalls lasts 10 s, like one for crashes (CL-6)."
-MODULE = "fusee.engine.residency.crash_loop"
-FRAGMENT = "        return max(TRIAL_US, self.stall_trial_us)"
-INSTEAD = "        return TRIAL_US"
-LEVEL = "cluster"
-SCENARIO = "a_step_that_stalls_each_primary_is_held"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

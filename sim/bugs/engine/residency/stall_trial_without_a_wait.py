@@ -1,7 +1,0 @@
-DESCRIPTION = "A run is tried alone before the primary has lasted without it (CL-6)."
-MODULE = "fusee.engine.residency.crash_loop"
-FRAGMENT = "self._core.log.recent_us >= self._ready_us(work)"
-INSTEAD = "self._core.log.recent_us >= self._began_us"
-LEVEL = "cluster"
-SCENARIO = "failovers_hold_no_long_step"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

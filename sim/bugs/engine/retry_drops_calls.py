@@ -1,6 +1,0 @@
-DESCRIPTION = "A retry drops the steps that the code called after its first outcome (RE-4)."
-MODULE = "fusee.journal.prefix"
-FRAGMENT = "cut = cut if _cancels_child(record) or is_handled_signal(record) else None"
-INSTEAD = "pass"
-LEVEL = "model"
-SCENARIO = "a_retry_keeps_every_call"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that was cancelled before its first turn begins, and then cleans up (CT-16)."
-MODULE = "fusee.engine.runs.control"
-FRAGMENT = "    if state is None or state.cancel is None or state.is_paused or run.viewing:"
-INSTEAD = "    if True:"
-LEVEL = "model"
-SCENARIO = "a_cancelled_run_does_not_begin"

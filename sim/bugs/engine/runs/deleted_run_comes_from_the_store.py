@@ -1,6 +1,0 @@
-DESCRIPTION = "The engine loads a deleted run from a store that has not applied the deletion yet."
-MODULE = "fusee.engine.runs.run_table"
-FRAGMENT = "        return ordinal in self._gone.get(workflow_id, ())"
-INSTEAD = "        return False"
-LEVEL = "full"
-SCENARIO = "deleted_runs_stay_deleted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that has ended takes signals until its end is durable."
-MODULE = "fusee.engine.runs.lookup"
-FRAGMENT = "    if isinstance(run, FinishedRun) or not run.is_open:"
-INSTEAD = "    if isinstance(run, FinishedRun):"
-LEVEL = "full"
-SCENARIO = "ended_runs_take_nothing"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A finished run leaves memory before the store has its end."
-MODULE = "fusee.engine.runs.run_table"
-FRAGMENT = "        while leaving and leaving[0][0] <= applied_op:"
-INSTEAD = "        while leaving and applied_op:"
-LEVEL = "full"
-SCENARIO = "only_stored_runs_leave_memory"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A handle gets the end of a reset run once the run after it is deleted (CN-4)."
-MODULE = "fusee.engine.runs.run_table"
-FRAGMENT = "        return self.end_of_chain(workflow_id, ordinal)"
-INSTEAD = "        return self.end_of_chain(workflow_id, ordinal) or (found if is_end else None)"
-LEVEL = "model"
-SCENARIO = "a_deleted_successor_is_not_found"

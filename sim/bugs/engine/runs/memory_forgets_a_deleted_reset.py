@@ -1,6 +1,0 @@
-DESCRIPTION = "Until the store has applied a deletion, a handle gets the superseded end (CN-4)."
-MODULE = "fusee.engine.runs.run_table"
-FRAGMENT = "self._superseded.add((workflow_id, ordinal - 1))"
-INSTEAD = "pass"
-LEVEL = "model"
-SCENARIO = "a_superseded_end_stays_hidden"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that is read from its journal forgets the IDs of its accepted updates (UP-3)."
-MODULE = "fusee.engine.runs.update_index"
-FRAGMENT = "            self.entries[record.target] = self.running[record.position] = entry\n"
-INSTEAD = "            self.running[record.position] = entry\n"
-LEVEL = "model_server"
-SCENARIO = "a_new_owner_repeats_no_update"

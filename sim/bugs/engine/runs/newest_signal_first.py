@@ -1,6 +1,0 @@
-DESCRIPTION = "A wait is given the newest unread signal of its name."
-MODULE = "fusee.engine.runs.run_state"
-FRAGMENT = "        record = queue.popleft()"
-INSTEAD = "        record = queue.pop()"
-LEVEL = "full"
-SCENARIO = "signals_survive"

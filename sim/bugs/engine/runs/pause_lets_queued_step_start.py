@@ -1,6 +1,0 @@
-DESCRIPTION = "A pause leaves the attempts that wait in the executor, and they start (CT-4)."
-MODULE = "fusee.engine.runs.control"
-FRAGMENT = "        _withdraw_attempts(core, run)\n"
-INSTEAD = "        pass\n"
-LEVEL = "model"
-SCENARIO = "a_pause_holds_back_queued_steps"

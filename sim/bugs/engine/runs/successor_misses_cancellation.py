@@ -1,6 +1,0 @@
-DESCRIPTION = "A cancellation that comes while a run continues as new is lost (CT-7)."
-MODULE = "fusee.engine.runs.control"
-FRAGMENT = "    if state.cancel is not None and state.is_cancel_pending:\n        records"
-INSTEAD = "    if False:\n        records"
-LEVEL = "model"
-SCENARIO = "cancellations_reach_their_runs"

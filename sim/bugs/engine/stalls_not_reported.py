@@ -1,7 +1,0 @@
-DESCRIPTION = "A primary that is deposed after a pause reports no step (CL-5)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "        state.backoff.paused_view = state.view"
-INSTEAD = "        state.backoff.paused_view = state.view + 1"
-LEVEL = "cluster"
-SCENARIO = "a_step_that_stalls_each_primary_is_held"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."

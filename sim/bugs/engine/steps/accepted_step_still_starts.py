@@ -1,6 +1,0 @@
-DESCRIPTION = "A step whose start waits at the gate runs after its outcome was accepted (J-10)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "if is_live and own_copy is None and position not in run.timers:"
-INSTEAD = "if False:"
-LEVEL = "cluster"
-SCENARIO = "forwarded_outcomes_count_once"

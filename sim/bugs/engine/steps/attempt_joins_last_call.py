@@ -1,6 +1,0 @@
-DESCRIPTION = "A step worker that runs a last call gets further attempts (RP-10)."
-MODULE = "fusee.engine.steps.last_calls"
-FRAGMENT = "        return [] if worker in self.alone else None\n"
-INSTEAD = "        return None\n"
-LEVEL = "model"
-SCENARIO = "a_fatal_input_fails_only_its_step"

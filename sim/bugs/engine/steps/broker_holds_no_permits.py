@@ -1,6 +1,0 @@
-DESCRIPTION = "The permit of a remote function that outlives its owner goes to another (RP-9)."
-MODULE = "fusee.engine.steps.broker"
-FRAGMENT = "            self._update_permits(attempt)\n"
-INSTEAD = "            pass\n"
-LEVEL = "model"
-SCENARIO = "a_remote_attempt_keeps_its_permit"

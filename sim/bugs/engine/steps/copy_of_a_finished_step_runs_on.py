@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary accepts a forwarded outcome but lets its own attempt keep running (LD-7)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "        cancel_attempt(core, own_copy)"
-INSTEAD = "        pass"
-LEVEL = "cluster"
-SCENARIO = "finished_work_counts"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The last call of an attempt goes to a step worker that runs others (RP-10)."
-MODULE = "fusee.engine.steps.last_calls"
-FRAGMENT = "        if worker not in self._loads:\n"
-INSTEAD = "        if worker not in self._loads or queues:\n"
-LEVEL = "model"
-SCENARIO = "a_fatal_input_fails_only_its_step"

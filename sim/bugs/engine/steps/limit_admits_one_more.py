@@ -1,6 +1,0 @@
-DESCRIPTION = "A limit hands out one permit more than its size (LM-1)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "self.taken < rule.size"
-INSTEAD = "self.taken <= rule.size"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary accepts an outcome for a step whose journal has one (J-10)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "                wanted.discard(record.position)"
-INSTEAD = "                pass"
-LEVEL = "cluster"
-SCENARIO = "forwarded_outcomes_count_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary accepts the outcome of an attempt that has failed since (ST-7)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "pending.get(position) == outcome.step and"
-INSTEAD = "position in pending and pending[position].input_digest == outcome.step.input_digest and"
-LEVEL = "cluster"
-SCENARIO = "forwarded_outcomes_count_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary accepts a forwarded outcome without checking its input digest (LD-7)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "pending.get(position) == outcome.step and"
-INSTEAD = "position in pending and pending[position].attempt == outcome.step.attempt and"
-LEVEL = "cluster"
-SCENARIO = "forwarded_outcomes_count_once"

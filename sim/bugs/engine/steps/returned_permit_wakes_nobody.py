@@ -1,6 +1,0 @@
-DESCRIPTION = "A returned permit is not passed to the next waiter (LM-2)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "not limit.rule.per_us\n        self._dispatch(buckets, now_ns)"
-INSTEAD = "not limit.rule.per_us"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

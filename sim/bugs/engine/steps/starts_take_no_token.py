@@ -1,6 +1,0 @@
-DESCRIPTION = "A function starts without using up its token of a rate limit (LM-1)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "max(bucket.full_ns, now_ns) + bucket.limit.interval_ns"
-INSTEAD = "now_ns"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An owner whose session ends keeps a straggler's outcome without its items (SW-4)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "    if outcome.writer:"
-INSTEAD = "    if False:"
-LEVEL = "streams_server"
-SCENARIO = "a_stragglers_outcome_needs_its_items"

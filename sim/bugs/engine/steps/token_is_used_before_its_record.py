@@ -1,6 +1,0 @@
-DESCRIPTION = "A function starts before the use of its token is committed (LM-7)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "self._delayed[waiter] = False"
-INSTEAD = "self._on_grant(waiter)"
-LEVEL = "model"
-SCENARIO = "slow_rates_survive_a_crash"

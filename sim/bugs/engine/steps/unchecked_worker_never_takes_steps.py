@@ -1,6 +1,0 @@
-DESCRIPTION = "A pool stands still while only processes that have not passed serve it (RP-20)."
-MODULE = "fusee.engine.steps.passed_pools"
-FRAGMENT = "return [pool for pool in pools if pool not in served]"
-INSTEAD = "return []"
-LEVEL = "pools_server"
-SCENARIO = "a_bad_worker_serves_a_pool_only_as_the_last"

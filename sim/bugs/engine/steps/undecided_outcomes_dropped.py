@@ -1,6 +1,0 @@
-DESCRIPTION = "A deposed primary forgets the outcomes in its uncommitted records (LD-6)."
-MODULE = "fusee.engine.steps.outcome_transfer"
-FRAGMENT = "_uninterrupted((*_in_records(core, undecided), *_in_inboxes(core)))"
-INSTEAD = "_uninterrupted(_in_inboxes(core))"
-LEVEL = "cluster"
-SCENARIO = "finished_work_counts"

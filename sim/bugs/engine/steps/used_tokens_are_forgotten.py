@@ -1,6 +1,0 @@
-DESCRIPTION = "A new reign ignores the recorded use of a slow rate (LM-7)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "max(bucket.full_ns, bucket.recorded_ns)"
-INSTEAD = "bucket.full_ns"
-LEVEL = "model"
-SCENARIO = "slow_rates_survive_a_crash"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An attempt that needs several busy limits reserves none (LM-6)."
-MODULE = "fusee.engine.steps.permits"
-FRAGMENT = "if missed in wait.reserved or not ("
-INSTEAD = "if True or not ("
-LEVEL = "model"
-SCENARIO = "a_step_gets_two_busy_limits"

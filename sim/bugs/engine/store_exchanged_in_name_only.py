@@ -1,6 +1,0 @@
-DESCRIPTION = "An engine whose store was exchanged keeps its old runs in memory (C-13)."
-MODULE = "fusee.engine.scheduler"
-FRAGMENT = "        self.core.table.switch_store(index)\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "a_replica_behind_all_logs_takes_a_store"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Readers get an item when it is appended, and not when it commits (IT-3)."
-MODULE = "fusee.engine.streams.append"
-FRAGMENT = "core.gate.when(ticket, _on_commit, (core, run.workflow_id, run.ordinal, data))"
-INSTEAD = "_on_commit((core, run.workflow_id, run.ordinal, data))"
-LEVEL = "streams"
-SCENARIO = "an_offset_keeps_its_item"

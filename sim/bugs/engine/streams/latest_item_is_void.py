@@ -1,6 +1,0 @@
-DESCRIPTION = "The newest item may be one that a reset has taken back (IT-10)."
-MODULE = "fusee.engine.streams.latest"
-FRAGMENT = "offset <= void_after.get(position, offset)"
-INSTEAD = "True"
-LEVEL = "streams"
-SCENARIO = "the_latest_item_is_not_void"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A reader that resumes inside a record gets that record's first items again (IT-2)."
-MODULE = "fusee.engine.streams.read"
-FRAGMENT = "range(max(first, begin + 1), "
-INSTEAD = "range(first, "
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A reader that resumes inside a group of the tail misses the rest of it (IT-7)."
-MODULE = "fusee.engine.streams.read"
-FRAGMENT = "bisect_right(tail.counts, after) - 1)"
-INSTEAD = "bisect_right(tail.counts, after - 1))"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

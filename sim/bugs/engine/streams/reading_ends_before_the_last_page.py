@@ -1,6 +1,0 @@
-DESCRIPTION = "A page says that a closed run has ended, although more pages follow (IT-7)."
-MODULE = "fusee.engine.streams.read"
-FRAGMENT = "        if not status or page.has_more:\n"
-INSTEAD = "        if not status:\n"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The markers of a reset leave out the items that the code writes again (IT-9)."
-MODULE = "fusee.engine.streams.reset_markers"
-FRAGMENT = "if index in self._batches:"
-INSTEAD = "if index not in self._batches:"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

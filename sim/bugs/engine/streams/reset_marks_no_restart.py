@@ -1,6 +1,0 @@
-DESCRIPTION = "A reader passes into a reset without a restart marker (IT-9)."
-MODULE = "fusee.engine.streams.reset_markers"
-FRAGMENT = "if not steps and code_after is None:"
-INSTEAD = "if True:"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

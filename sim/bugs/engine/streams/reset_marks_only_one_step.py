@@ -1,6 +1,0 @@
-DESCRIPTION = "A reset has a restart marker only for the first step that runs again (IT-9)."
-MODULE = "fusee.engine.streams.reset_markers"
-FRAGMENT = "if one >= reset.position}"
-INSTEAD = "if one == reset.position}"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

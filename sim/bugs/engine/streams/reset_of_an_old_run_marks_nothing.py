@@ -1,6 +1,0 @@
-DESCRIPTION = "The reset of a run that began below format level 6 has no restart marker (IT-9)."
-MODULE = "fusee.engine.streams.reset_markers"
-FRAGMENT = "    if source is None:\n"
-INSTEAD = "    if source is None or records_of(source)[0][0].format_level < 6:\n"
-LEVEL = "streams"
-SCENARIO = "the_reset_of_an_old_run_has_markers"

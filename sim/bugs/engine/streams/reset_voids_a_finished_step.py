@@ -1,6 +1,0 @@
-DESCRIPTION = "The markers of a reset cover the steps before a continue-as-new (IT-9)."
-MODULE = "fusee.engine.streams.reset_markers"
-FRAGMENT = "void_after=after,"
-INSTEAD = "void_after=0,"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A recovered run does not look up which attempts of its steps have failed."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    run.attempts = history.attempts"
-INSTEAD = ""
-LEVEL = "full"
-SCENARIO = "attempts_are_counted"

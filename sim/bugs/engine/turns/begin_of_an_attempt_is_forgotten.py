@@ -1,6 +1,0 @@
-DESCRIPTION = "A replay ignores the begin of an attempt, so its function is called again (AO-1)."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    run.begun = history.begun\n"
-INSTEAD = ""
-LEVEL = "pools"
-SCENARIO = "a_failover_calls_no_attempt_twice"

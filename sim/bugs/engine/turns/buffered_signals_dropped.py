@@ -1,6 +1,0 @@
-DESCRIPTION = "A recovered run treats its unread signals as read."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "        signals.add(signal, unread=number not in history.consumed)"
-INSTEAD = "        signals.add(signal, unread=False)"
-LEVEL = "full"
-SCENARIO = "signals_survive"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A step that runs again after a crash gives its streams no restart marker (SW-2)."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    run.writers = history.writers\n"
-INSTEAD = ""
-LEVEL = "streams"
-SCENARIO = "a_step_keeps_the_items_of_its_outcome"

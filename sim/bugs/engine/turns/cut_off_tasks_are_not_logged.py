@@ -1,6 +1,0 @@
-DESCRIPTION = "The end of a run cuts off a task's cleanup without a word in the log (CT-13)."
-MODULE = "fusee.engine.turns.unfinished"
-FRAGMENT = "    if program.leaves_tasks and (tasks := program.unfinished_tasks()):"
-INSTEAD = "    if program.leaves_tasks and (tasks := ''):"
-LEVEL = "model"
-SCENARIO = "cut_off_cleanup_is_reported"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A load ignores the records that its run got after the last decoded piece (BG-4)."
-MODULE = "fusee.engine.turns.journal_decoder"
-FRAGMENT = "        self._add(self._groups[self._count :])\n"
-INSTEAD = ""
-LEVEL = "full"
-SCENARIO = "calls_wait_for_a_long_journal"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A build that continues a run leaves the earlier build in its journal (J-18)."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "        run.has_new_build = history.last_build != core.build"
-INSTEAD = "        run.has_new_build &= not history.builds"
-LEVEL = "full"
-SCENARIO = "each_call_has_the_build_that_made_it"

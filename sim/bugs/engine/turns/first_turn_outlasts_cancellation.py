@@ -1,6 +1,0 @@
-DESCRIPTION = "A run without a delay records a first turn that follows its cancellation (CT-16)."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    if cancel is not None and (machine.next_call > 1 or loaded.ending is not None):"
-INSTEAD = "    if False:"
-LEVEL = "model"
-SCENARIO = "a_cancelled_run_does_not_begin"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A query is answered in the middle of a replay, from a state that is out of date."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "        program.called.clear()  # Otherwise"
-INSTEAD = "        answer_queries(core, run)\n        program.called.clear()  # Otherwise"
-LEVEL = "model"
-SCENARIO = "query_answers_are_recorded_states"

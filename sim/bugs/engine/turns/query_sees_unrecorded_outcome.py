@@ -1,6 +1,0 @@
-DESCRIPTION = "A closed run answers a query from a turn that it never recorded."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    if is_recorded and not"
-INSTEAD = "    if not"
-LEVEL = "model"
-SCENARIO = "query_answers_are_recorded_states"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A race is over before an older signal has reached its wait (SG-14)."
-MODULE = "fusee.engine.ops.wait"
-FRAGMENT = "any(number <= op.yields_to for number in oldest)"
-INSTEAD = "not oldest"
-LEVEL = "model"
-SCENARIO = "an_early_signal_wins_its_race"

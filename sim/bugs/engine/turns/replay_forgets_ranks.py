@@ -1,6 +1,0 @@
-DESCRIPTION = "A replay lets a signal count as older than a deadline that it has missed (SG-14)."
-MODULE = "fusee.sdk.ops.races"
-FRAGMENT = "signal_count = history.signals_before.get(arrival.position, 0)"
-INSTEAD = "pass"
-LEVEL = "model"
-SCENARIO = "an_early_signal_wins_its_race"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run's result is returned as soon as the code ends, before it is durable."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "        core.gate.when(run.last_ticket, action, run)"
-INSTEAD = "        action(run)"
-LEVEL = "full"
-SCENARIO = "outputs_wait_for_the_disk"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run ends with unread signals, and the log does not say so (SG-9)."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "        report_unread(core, run)\n"
-INSTEAD = "        pass\n"
-LEVEL = "model"
-SCENARIO = "signals_are_read_or_reported"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replay skips a result that was recorded but not yet delivered."
-MODULE = "fusee.engine.turns.runner"
-FRAGMENT = "    for record in history.undelivered.values():"
-INSTEAD = "    for record in ():"
-LEVEL = "full"
-SCENARIO = "results_that_arrive_at_the_end_are_kept"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run whose end was not committed stays ended on the deposed primary."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "    if group.marks & CLOSES:"
-INSTEAD = "    if group.marks & CLOSES and group.marks & STARTS:"
-LEVEL = "cluster"
-SCENARIO = "a_deposed_engine_is_as_rebuilt"

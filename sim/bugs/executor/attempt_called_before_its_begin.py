@@ -1,6 +1,0 @@
-DESCRIPTION = "An at-most-once step is called before its begin is committed (AO-1)."
-MODULE = "fusee.executor.at_most_once"
-FRAGMENT = "core.gate.when(core.log.appended, self._committed, attempt)"
-INSTEAD = "self._loop.call_soon(self._committed, attempt)"
-LEVEL = "pools"
-SCENARIO = "a_failover_calls_no_attempt_twice"

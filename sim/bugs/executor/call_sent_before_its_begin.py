@@ -1,6 +1,0 @@
-DESCRIPTION = "A step worker gets an at-most-once call before its begin is committed (AO-1)."
-MODULE = "fusee.executor.pools"
-FRAGMENT = "token, document, is_gated=is_once)"
-INSTEAD = "token, document)"
-LEVEL = "pools"
-SCENARIO = "a_failover_calls_no_attempt_twice"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Items that were buffered when their attempt ended are appended after its end (SW-3)."
-MODULE = "fusee.executor.items"
-FRAGMENT = "            if is_lost or (core.gate.shut and type(task.transfer) is not Relayed):"
-INSTEAD = "            if core.gate.shut and type(task.transfer) is not Relayed:"
-LEVEL = "streams"
-SCENARIO = "an_ended_attempt_writes_nothing"

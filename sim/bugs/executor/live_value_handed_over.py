@@ -1,6 +1,0 @@
-DESCRIPTION = "The workflow gets the object that the step returned, not the decoded recorded value."
-MODULE = "fusee.executor.reporter"
-FRAGMENT = "            payload, value = codec.roundtrip(value)"
-INSTEAD = "            payload = codec.encode(value)"
-LEVEL = "full"
-SCENARIO = "values_are_what_the_log_says"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The begin of an attempt is withdrawn although a lost step worker had it (AO-3)."
-MODULE = "fusee.executor.pools"
-FRAGMENT = "if event.version == remote.call_version and not event.losses:"
-INSTEAD = "if event.version == remote.call_version:"
-LEVEL = "pools_server"
-SCENARIO = "a_lost_step_worker_interrupts_its_attempt"

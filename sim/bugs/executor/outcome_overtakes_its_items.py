@@ -1,6 +1,0 @@
-DESCRIPTION = "A step's value is recorded without the items that are still in its buffer (SW-4)."
-MODULE = "fusee.executor.reporter"
-FRAGMENT = "            attempt.items.close()\n        if attempt.timed_since_ns is not None:"
-INSTEAD = "            pass\n        if attempt.timed_since_ns is not None:"
-LEVEL = "streams"
-SCENARIO = "a_step_keeps_the_items_of_its_outcome"

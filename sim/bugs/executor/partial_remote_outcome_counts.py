@@ -1,6 +1,0 @@
-DESCRIPTION = "The value of a remote function that has stopped early becomes its result (RP-8)."
-MODULE = "fusee.executor.pools"
-FRAGMENT = "(result.partial and not task.cancel_requested)"
-INSTEAD = "False"
-LEVEL = "model"
-SCENARIO = "a_remote_attempt_has_one_outcome"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A function that has ended keeps its permit (LM-1)."
-MODULE = "fusee.executor.runner"
-FRAGMENT = "        self._timeouts.end(attempt)\n        self._limiter.release(attempt)"
-INSTEAD = "        self._timeouts.end(attempt)"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A function that outlives its timeout returns its permit too early (LM-1)."
-MODULE = "fusee.executor.runner"
-FRAGMENT = "        self._timeouts.end(attempt)\n        attempt.task.is_partial = True"
-INSTEAD = "        self._function_ended(attempt)\n        attempt.task.is_partial = True"
-LEVEL = "model"
-SCENARIO = "permits_are_counted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A step fails at its `pool_timeout` although a step worker runs it (RP-19)."
-MODULE = "fusee.executor.pools"
-FRAGMENT = "remote.wait = self._loop.call_later(limit_s, self._on_overdue, remote)"
-INSTEAD = "self._loop.call_later(limit_s, lambda: remote.attempt.task in self._by_task and self._fail(remote, PoolTimeout('late'), is_final=True))"
-LEVEL = "pools_server"
-SCENARIO = "pool_timeout_spares_a_running_step"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A deposed primary forwards a result that came after the step's timeout (ST-7)."
-MODULE = "fusee.executor.runner"
-FRAGMENT = "        attempt.task.is_partial = True\n        if not attempt.is_lost"
-INSTEAD = "        if not attempt.is_lost"
-LEVEL = "cluster"
-SCENARIO = "partial_work_never_counts"

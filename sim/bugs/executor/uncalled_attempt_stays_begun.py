@@ -1,6 +1,0 @@
-DESCRIPTION = "A close leaves the begin of an attempt that was never called, so it fails (AO-3)."
-MODULE = "fusee.executor.at_most_once"
-FRAGMENT = "            self.withdraw(attempt)\n"
-INSTEAD = ""
-LEVEL = "pools"
-SCENARIO = "a_close_withdraws_the_begin_of_an_attempt"

@@ -1,7 +1,0 @@
-DESCRIPTION = "Workflow code goes on with a random value (GD-1)."
-MODULE = "fusee.guards.findings"
-FRAGMENT = "if is_ignored(frames, rule) or reaches_only_log(frames):"
-INSTEAD = "if True:"
-LEVEL = "full"
-SCENARIO = "a_random_value_reaches_no_step"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

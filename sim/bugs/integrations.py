@@ -1,0 +1,98 @@
+"""Deliberate bugs in `fusee.integrations`."""
+
+from sim.bugs import Bug
+
+BUGS = (
+    Bug(
+        name="remembered_page_holds_nothing",
+        description="A row overtakes the rows of its ID in a page that the relay remembers (DB-21).",
+        module="fusee.integrations.backlog",
+        fragment="is_earlier = first is not None and first.last <= page.after",
+        instead="is_earlier = False",
+        level="database",
+        scenario="a_row_outlives_its_lease",
+    ),
+    Bug(
+        name="row_overtakes_a_leased_one",
+        description="A relay delivers a row although an earlier row of its ID is still leased (DB-6).",
+        module="fusee.integrations.backlog",
+        fragment="of_id = hold_of(entry.workflow_id)",
+        instead="of_id = None",
+        level="database",
+        scenario="an_order_is_booked_once",
+    ),
+    Bug(
+        name="result_of_another_start_returned",
+        description="A step of a new start returns the result that a forgotten run has stored (DB-25).",
+        module="fusee.integrations.origins",
+        fragment="return bytes(stored[:_PLACE_END]) == self.tag[:_PLACE_END]",
+        instead="return True",
+        level="database",
+        scenario="a_new_start_does_its_work",
+    ),
+    Bug(
+        name="row_deleted_before_delivery",
+        description="A relay deletes rows as it takes them, before the engine has them (DB-5).",
+        module="fusee.integrations.outbox",
+        fragment="        rows = {row[0]: Row(*row) for row in leased.rows}",
+        instead="""\
+            await connection.execute(_with_ids(_DELETE, batch.ids), lease=lease)
+        rows = {row[0]: Row(*row) for row in leased.rows}""",
+        level="database",
+        scenario="an_order_is_booked_once",
+    ),
+    Bug(
+        name="row_sent_after_its_run_expired",
+        description="A relay sends a row again although the run that it started has expired (DB-22).",
+        module="fusee.integrations.redelivery",
+        fragment="    if age_s < retention_s:",
+        instead="    if True:",
+        level="database",
+        scenario="a_row_outlives_its_lease",
+    ),
+    Bug(
+        name="old_debounced_row_taken_for_new",
+        description="A relay does not mark a repeated debounced start, so an old input returns (DB-6).",
+        module="fusee.integrations.relay",
+        fragment="is_repeat=row.attempts > 1",
+        instead="is_repeat=False",
+        level="database",
+        scenario="a_row_outlives_its_lease",
+    ),
+    Bug(
+        name="found_result_not_flushed",
+        description="A look-up returns a result that it has only read, and that may be lost (DB-12).",
+        module="fusee.integrations.steps",
+        fragment="        await connection.execute(_TOUCH, **self._row)\n",
+        instead="",
+        level="database",
+        scenario="a_payment_is_reported_as_it_committed",
+    ),
+    Bug(
+        name="look_up_error_fails_step",
+        description="An error of the look-up fails a step unless it is known to pass by itself (DB-4).",
+        module="fusee.integrations.steps",
+        fragment="attempt.is_in_doubt or is_from_database(error, (_RollBack",
+        instead="is_transient(error, (_RollBack",
+        level="database",
+        scenario="a_payment_is_reported_as_it_committed",
+    ),
+    Bug(
+        name="step_commit_not_flushed",
+        description="A transactional step commits with the application's own durability (DB-12).",
+        module="fusee.integrations.steps",
+        fragment="durable=True",
+        instead="durable=False",
+        level="database",
+        scenario="a_payment_is_reported_as_it_committed",
+    ),
+    Bug(
+        name="stored_result_overwritten",
+        description="A transactional step replaces the row of its key, and so runs again (DB-2).",
+        module="fusee.integrations.steps",
+        fragment="ON CONFLICT DO NOTHING",
+        instead="ON CONFLICT (namespace, step_key) DO UPDATE SET result = NULL",
+        level="database",
+        scenario="an_order_is_booked_once",
+    ),
+)

@@ -1,1 +1,0 @@
-"""Bugs in `fusee.integrations`."""

@@ -1,6 +1,0 @@
-DESCRIPTION = "A step that committed before a crash is reported as cancelled (DB-13)."
-MODULE = "fusee.engine.ops.step"
-FRAGMENT = "return call.may_have_committed and"
-INSTEAD = "return False and"
-LEVEL = "database"
-SCENARIO = "a_payment_is_reported_as_it_committed"

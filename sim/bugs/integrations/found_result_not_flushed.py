@@ -1,6 +1,0 @@
-DESCRIPTION = "A look-up returns a result that it has only read, and that may be lost (DB-12)."
-MODULE = "fusee.integrations.steps"
-FRAGMENT = "        await connection.execute(_TOUCH, **self._row)\n"
-INSTEAD = ""
-LEVEL = "database"
-SCENARIO = "a_payment_is_reported_as_it_committed"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An error of the look-up fails a step unless it is known to pass by itself (DB-4)."
-MODULE = "fusee.integrations.steps"
-FRAGMENT = "attempt.is_in_doubt or is_from_database(error, (_RollBack"
-INSTEAD = "is_transient(error, (_RollBack"
-LEVEL = "database"
-SCENARIO = "a_payment_is_reported_as_it_committed"

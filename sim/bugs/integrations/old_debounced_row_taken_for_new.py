@@ -1,6 +1,0 @@
-DESCRIPTION = "A relay does not mark a repeated debounced start, so an old input returns (DB-6)."
-MODULE = "fusee.integrations.relay"
-FRAGMENT = "is_repeat=row.attempts > 1"
-INSTEAD = "is_repeat=False"
-LEVEL = "database"
-SCENARIO = "a_row_outlives_its_lease"

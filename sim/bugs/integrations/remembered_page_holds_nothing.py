@@ -1,6 +1,0 @@
-DESCRIPTION = "A row overtakes the rows of its ID in a page that the relay remembers (DB-21)."
-MODULE = "fusee.integrations.backlog"
-FRAGMENT = "is_earlier = first is not None and first.last <= page.after"
-INSTEAD = "is_earlier = False"
-LEVEL = "database"
-SCENARIO = "a_row_outlives_its_lease"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A key counts as unused once its run is deleted, although a retry has it (DB-8)."
-MODULE = "fusee.engine.commands.namespace"
-FRAGMENT = "return reset is not None and any(of == ordinal for _, of in reset.keys)"
-INSTEAD = "return False"
-LEVEL = "database"
-SCENARIO = "an_order_is_booked_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A step of a new start returns the result that a forgotten run has stored (DB-25)."
-MODULE = "fusee.integrations.origins"
-FRAGMENT = "return bytes(stored[:_PLACE_END]) == self.tag[:_PLACE_END]"
-INSTEAD = "return True"
-LEVEL = "database"
-SCENARIO = "a_new_start_does_its_work"

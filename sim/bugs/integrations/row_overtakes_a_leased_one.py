@@ -1,6 +1,0 @@
-DESCRIPTION = "A relay delivers a row although an earlier row of its ID is still leased (DB-6)."
-MODULE = "fusee.integrations.backlog"
-FRAGMENT = "of_id = hold_of(entry.workflow_id)"
-INSTEAD = "of_id = None"
-LEVEL = "database"
-SCENARIO = "an_order_is_booked_once"

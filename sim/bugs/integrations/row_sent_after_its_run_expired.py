@@ -1,6 +1,0 @@
-DESCRIPTION = "A relay sends a row again although the run that it started has expired (DB-22)."
-MODULE = "fusee.integrations.redelivery"
-FRAGMENT = "    if age_s < retention_s:"
-INSTEAD = "    if True:"
-LEVEL = "database"
-SCENARIO = "a_row_outlives_its_lease"

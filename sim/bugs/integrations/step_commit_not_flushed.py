@@ -1,6 +1,0 @@
-DESCRIPTION = "A transactional step commits with the application's own durability (DB-12)."
-MODULE = "fusee.integrations.steps"
-FRAGMENT = "durable=True"
-INSTEAD = "durable=False"
-LEVEL = "database"
-SCENARIO = "a_payment_is_reported_as_it_committed"

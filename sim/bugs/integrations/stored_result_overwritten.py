@@ -1,6 +1,0 @@
-DESCRIPTION = "A transactional step replaces the row of its key, and so runs again (DB-2)."
-MODULE = "fusee.integrations.steps"
-FRAGMENT = "ON CONFLICT DO NOTHING"
-INSTEAD = "ON CONFLICT (namespace, step_key) DO UPDATE SET result = NULL"
-LEVEL = "database"
-SCENARIO = "an_order_is_booked_once"

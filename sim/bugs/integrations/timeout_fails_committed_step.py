@@ -1,6 +1,0 @@
-DESCRIPTION = "A timeout fails a transactional step that may have committed (DB-13)."
-MODULE = "fusee.executor.runner"
-FRAGMENT = "attempt.overdue = error"
-INSTEAD = "attempt.is_in_doubt = attempt.may_change_result = attempt.committed = None"
-LEVEL = "database"
-SCENARIO = "a_payment_is_reported_as_it_committed"

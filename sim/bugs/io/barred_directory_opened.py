@@ -1,6 +1,0 @@
-DESCRIPTION = "A directory that was detected as a restored copy opens again (L-5)."
-MODULE = "fusee.io.wal.replica_open"
-FRAGMENT = "    if superblock.role is Role.BARRED:\n"
-INSTEAD = "    if superblock.role is Role.BLANK:\n"
-LEVEL = "cluster"
-SCENARIO = "copies_stay_barred"

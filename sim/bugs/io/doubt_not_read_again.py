@@ -1,6 +1,0 @@
-DESCRIPTION = "An end that is in doubt is overwritten without being read again."
-MODULE = "fusee.io.wal.standalone"
-FRAGMENT = "        end = scan.confirm(device.read)"
-INSTEAD = "        end = scan.end"
-LEVEL = "byte"
-SCENARIO = "doubtful_ends_are_read_twice"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The fill of a new segment pauses even when it is late (S-24)."
-MODULE = "fusee.io.wal.paced_fill"
-FRAGMENT = "if due_share() < 1 and due_pieces() < PIECES_AT_ONCE_MAX:"
-INSTEAD = "if True:"
-LEVEL = "full"
-SCENARIO = "a_fill_keeps_up_with_the_log"

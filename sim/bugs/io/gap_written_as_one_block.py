@@ -1,6 +1,0 @@
-DESCRIPTION = "A rebuilt log has one block for a gap of any length (S-23)."
-MODULE = "fusee.io.wal.rebuild"
-FRAGMENT = "        for op in ops[1:]:\n"
-INSTEAD = "        for op in ops[:0]:\n"
-LEVEL = "group"
-SCENARIO = "a_rebuilt_log_is_as_long_as_its_ops"

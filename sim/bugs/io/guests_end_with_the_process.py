@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica that restarts before its epoch has begun no longer admits the replaced members (M-6)."
-MODULE = "fusee.io.wal.replica"
-FRAGMENT = "outside=dropped if is_member else own,"
-INSTEAD = "outside=() if is_member else own,"
-LEVEL = "cluster"
-SCENARIO = "the_replaced_hand_on_after_a_restart"

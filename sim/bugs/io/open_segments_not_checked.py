@@ -1,7 +1,0 @@
-DESCRIPTION = "A running replica does not check the headers of its segments (H-13)."
-MODULE = "fusee.io.wal.trial_open"
-FRAGMENT = "            if number >= log.superblock.base.segment:"
-INSTEAD = "            if number > log.segment:"
-LEVEL = "cluster"
-SCENARIO = "damaged_logs_are_reported"
-EQUIVALENT = "Random seeds damage these bytes only while a replica is down."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A running replica leaves the bad copies of its superblock as they are (H-14)."
-MODULE = "fusee.io.wal.replica"
-FRAGMENT = "            if bad := sb.repair_order(read_copies(device), stored):"
-INSTEAD = "            if bad := sb.repair_order(read_copies(device)[:1], stored):"
-LEVEL = "cluster"
-SCENARIO = "superblocks_are_repaired_in_service"
-EQUIVALENT = "Random seeds damage these bytes only while a replica is down."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica that an operator has redirected still calls the old addresses (M-15)."
-MODULE = "fusee.io.net.peers"
-FRAGMENT = "new.get(slot) or address for"
-INSTEAD = "address for"
-LEVEL = "members"
-SCENARIO = "all_replicas_change_their_addresses"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A log counts as whole once its batches are repaired (H-13)."
-MODULE = "fusee.io.wal.trial_open"
-FRAGMENT = "        return self._files.fault or self._frames.fault"
-INSTEAD = "        return self._files.fault"
-LEVEL = "cluster"
-SCENARIO = "damaged_logs_are_reported"
-EQUIVALENT = "Random seeds damage these bytes only while a replica is down."

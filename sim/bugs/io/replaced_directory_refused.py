@@ -1,6 +1,0 @@
-DESCRIPTION = "A directory that knows it has been replaced does not open again (M-6)."
-MODULE = "fusee.io.wal.replica"
-FRAGMENT = "outside=dropped if is_member else own,"
-INSTEAD = "outside=dropped if is_member else superblock.outside,"
-LEVEL = "cluster"
-SCENARIO = "the_replaced_hand_on_after_a_restart"

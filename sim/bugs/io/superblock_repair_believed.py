@@ -1,6 +1,0 @@
-DESCRIPTION = "A repaired superblock copy is not read back."
-MODULE = "fusee.io.wal.files"
-FRAGMENT = "        bad = sb.not_as_written(read_copies(device), stored)\n"
-INSTEAD = "        bad = []\n"
-LEVEL = "byte"
-SCENARIO = "copies_are_read_back"

@@ -1,0 +1,226 @@
+"""Deliberate bugs in `fusee.journal`."""
+
+from sim.bugs import Bug
+
+BUGS = (
+    Bug(
+        name="second_replay_forgets_the_first",
+        description="A run is held for an input that both replays have passed (J-28).",
+        module="fusee.journal.changed_inputs",
+        fragment="if digests[0].get(change.position) != digests[1].get(change.position)",
+        instead="",
+        level="full",
+        scenario="changed_inputs_skip_no_work",
+        equivalent="The workloads of random seeds have no such mistake.",
+    ),
+    Bug(
+        name="changed_constant_breaks_a_loop",
+        description="A loop is held for a changed constant that is no size (J-29).",
+        module="fusee.journal.changed_loops",
+        fragment="if last is not None and has_other_work(last[1], last[2], following):",
+        instead="if last is not None:",
+        level="full",
+        scenario="changed_inputs_skip_no_work",
+        equivalent="The workloads of random seeds have no such mistake.",
+    ),
+    Bug(
+        name="debounce_keeps_queue_timeout",
+        description="The queue_timeout of a debounced run counts from its first start (QU-9).",
+        module="fusee.journal.control",
+        fragment="self.debounced.at_us if self.debounced else 0",
+        instead="0",
+        level="model",
+        scenario="the_last_debounced_input_runs",
+    ),
+    Bug(
+        name="queue_admits_a_run_again",
+        description="A run that has inherited its slot waits for another, and is admitted again (QU-1).",
+        module="fusee.journal.control",
+        fragment="record, not record.has_slot",
+        instead="record, record.stage != QueueStage.ADMITTED",
+        level="queues",
+        scenario="queues_survive_crashes",
+    ),
+    Bug(
+        name="first_turn_predates_admission",
+        description="The first turn of a queued run has the time of its start (QU-1).",
+        module="fusee.journal.history",
+        fragment="        history.resumed_us = at_us\n",
+        instead="        pass\n",
+        level="queues",
+        scenario="queues_wake_in_time",
+    ),
+    Bug(
+        name="reset_turn_predates_admission",
+        description="A reset run that has waited in its queue goes on at the time of the reset (QU-12).",
+        module="fusee.journal.history",
+        fragment="deliveries[-1].at_us == reset.at_us:",
+        instead="False:",
+        level="queues",
+        scenario="queues_wake_in_time",
+    ),
+    Bug(
+        name="delta_names_the_wrong_base",
+        description="A delta names the previous operation as its base, whichever input it was made from.",
+        module="fusee.journal.inputs",
+        fragment="make_delta(base, self._inputs[base], data, checksum)",
+        instead="make_delta(position - 1, self._inputs[base], data, checksum)",
+        level="full",
+        scenario="deltas_rebuild_the_recorded_input",
+    ),
+    Bug(
+        name="replay_takes_the_delta_for_the_input",
+        description="Replay remembers the stored delta in place of the input that it stands for.",
+        module="fusee.journal.inputs",
+        fragment="""\
+                raise _damaged(position, str(error)) from None
+            self._add(position, data, delta)
+""",
+        instead="""\
+                raise _damaged(position, str(error)) from None
+            self._add(position, encode_delta(delta), delta)
+""",
+        level="full",
+        scenario="deltas_rebuild_the_recorded_input",
+    ),
+    Bug(
+        name="attributes_unmarked",
+        description="A record group that changes search attributes is not marked, so the run store skips it.",
+        module="fusee.journal.machine",
+        fragment="            self.marks |= record.marks",
+        instead="            self.marks = 0",
+        level="full",
+        scenario="lists_hold_what_was_acknowledged",
+    ),
+    Bug(
+        name="changed_loop_goes_on",
+        description="A loop goes on although a deploy has changed the size of its pages (J-29).",
+        module="fusee.journal.machine",
+        fragment="elif changed.move is None and changed.loops.has(callee):",
+        instead="elif False:",
+        level="full",
+        scenario="changed_inputs_skip_no_work",
+        equivalent="The workloads of random seeds have no such mistake.",
+    ),
+    Bug(
+        name="delta_names_the_wrong_result",
+        description="An input refers to the previous position, whichever result it contains (J-11).",
+        module="fusee.journal.machine",
+        fragment="make_result_delta(result.position, ",
+        instead="make_result_delta(position - 1, ",
+        level="full",
+        scenario="an_input_is_rebuilt_from_a_result",
+    ),
+    Bug(
+        name="draw_made_again",
+        description="A replay draws new random values instead of using the recorded ones.",
+        module="fusee.journal.machine",
+        fragment='        record = cast("ImmediateT", history.scheduled[position])',
+        instead="        pass",
+        level="full",
+        scenario="draws_are_made_once",
+    ),
+    Bug(
+        name="old_run_drops_update_id",
+        description="A run below format level 3 records an accepted update without its ID (UP-3).",
+        module="fusee.journal.machine",
+        fragment="""\
+            self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags, target))
+""",
+        instead="""\
+            target = target if self.facts.format_level >= 3 else ""
+            self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags, target))
+""",
+        level="model",
+        scenario="an_old_run_applies_an_update_once",
+    ),
+    Bug(
+        name="removed_read_outlasts_its_turn",
+        description="A replay gives the time of a removed read to a read of the next turn (J-21).",
+        module="fusee.journal.machine",
+        fragment="            self.time_reads.skip_at_rest(self, history, upcoming)",
+        instead="            pass",
+        level="full",
+        scenario="a_deploy_keeps_the_times_of_a_run",
+        equivalent="The workloads of random seeds keep their reads of the time.",
+    ),
+    Bug(
+        name="replays_are_not_compared",
+        description="A run goes on although each replay passes another input (J-28).",
+        module="fusee.journal.machine",
+        fragment="self._changes().compare(self._time_reads.hints.inputs)",
+        instead="pass",
+        level="full",
+        scenario="changed_inputs_skip_no_work",
+        equivalent="The workloads of random seeds have no such mistake.",
+    ),
+    Bug(
+        name="results_out_of_order",
+        description="A replay delivers outcomes by position, not in the order in which the code saw them.",
+        module="fusee.journal.machine",
+        fragment="""\
+        record = self.history.deliveries.popleft()
+""",
+        instead="""\
+        record = min(self.history.deliveries, key=lambda completed: completed.position)
+        self.history.deliveries.remove(record)
+""",
+        level="full",
+        scenario="outcomes_keep_their_order",
+    ),
+    Bug(
+        name="fork_never_looks_at_children",
+        description="A fork takes its source's children for its own, and never gets their results (RE-9).",
+        module="fusee.journal.prefix",
+        fragment="origin=0 if record.position in started else ordinal",
+        instead="origin=ordinal",
+        level="model",
+        scenario="a_fork_shares_the_children_of_its_source",
+    ),
+    Bug(
+        name="reset_drops_late_results",
+        description="A reset repeats a step whose result came after the position of the reset (RE-2).",
+        module="fusee.journal.prefix",
+        fragment="return is_result or outcome.position in self._seen",
+        instead="return outcome.position in self._seen",
+        level="model",
+        scenario="a_reset_keeps_results_and_signals",
+    ),
+    Bug(
+        name="reset_drops_unread_signals",
+        description="A reset copies only the signals that the code had read (RE-2).",
+        module="fusee.journal.prefix",
+        fragment='return reapply != "none" or record.number in self._read',
+        instead="return record.number in self._read",
+        level="model",
+        scenario="a_reset_keeps_results_and_signals",
+    ),
+    Bug(
+        name="retry_drops_calls",
+        description="A retry drops the steps that the code called after its first outcome (RE-4).",
+        module="fusee.journal.prefix",
+        fragment="cut = cut if _cancels_child(record) or is_handled_signal(record) else None",
+        instead="pass",
+        level="model",
+        scenario="a_retry_keeps_every_call",
+    ),
+    Bug(
+        name="replay_skips_an_unfinished_input",
+        description="Replay skips the input of a step that has still to run.",
+        module="fusee.journal.skipped_inputs",
+        fragment="if record.position in bases and record.position in finished:",
+        instead="if record.position in bases:",
+        level="full",
+        scenario="a_replay_skips_only_finished_inputs",
+    ),
+    Bug(
+        name="added_read_takes_a_later_time",
+        description="A read of the time that a deploy has added takes the record of a later turn (J-21).",
+        module="fusee.journal.time_reads",
+        fragment="        return turn is not None and (is_early or turn <= history.turn)",
+        instead="        return turn is not None",
+        level="full",
+        scenario="a_deploy_keeps_the_times_of_a_run",
+        equivalent="The workloads of random seeds keep their reads of the time.",
+    ),
+)

@@ -1,7 +1,0 @@
-DESCRIPTION = "A read of the time that a deploy has added takes the record of a later turn (J-21)."
-MODULE = "fusee.journal.time_reads"
-FRAGMENT = "        return turn is not None and (is_early or turn <= history.turn)"
-INSTEAD = "        return turn is not None"
-LEVEL = "full"
-SCENARIO = "a_deploy_keeps_the_times_of_a_run"
-EQUIVALENT = "The workloads of random seeds keep their reads of the time."

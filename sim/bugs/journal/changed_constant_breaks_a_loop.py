@@ -1,7 +1,0 @@
-DESCRIPTION = "A loop is held for a changed constant that is no size (J-29)."
-MODULE = "fusee.journal.changed_loops"
-FRAGMENT = "if last is not None and has_other_work(last[1], last[2], following):"
-INSTEAD = "if last is not None:"
-LEVEL = "full"
-SCENARIO = "changed_inputs_skip_no_work"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A loop goes on although a deploy has changed the size of its pages (J-29)."
-MODULE = "fusee.journal.machine"
-FRAGMENT = "elif changed.move is None and changed.loops.has(callee):"
-INSTEAD = "elif False:"
-LEVEL = "full"
-SCENARIO = "changed_inputs_skip_no_work"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

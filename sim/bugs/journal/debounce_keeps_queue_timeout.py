@@ -1,6 +1,0 @@
-DESCRIPTION = "The queue_timeout of a debounced run counts from its first start (QU-9)."
-MODULE = "fusee.journal.control"
-FRAGMENT = "self.debounced.at_us if self.debounced else 0"
-INSTEAD = "0"
-LEVEL = "model"
-SCENARIO = "the_last_debounced_input_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A delta names the previous operation as its base, whichever input it was made from."
-MODULE = "fusee.journal.inputs"
-FRAGMENT = "make_delta(base, self._inputs[base], data, checksum)"
-INSTEAD = "make_delta(position - 1, self._inputs[base], data, checksum)"
-LEVEL = "full"
-SCENARIO = "deltas_rebuild_the_recorded_input"

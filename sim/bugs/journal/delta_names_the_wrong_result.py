@@ -1,6 +1,0 @@
-DESCRIPTION = "An input refers to the previous position, whichever result it contains (J-11)."
-MODULE = "fusee.journal.machine"
-FRAGMENT = "make_result_delta(result.position, "
-INSTEAD = "make_result_delta(position - 1, "
-LEVEL = "full"
-SCENARIO = "an_input_is_rebuilt_from_a_result"

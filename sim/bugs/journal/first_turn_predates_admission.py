@@ -1,6 +1,0 @@
-DESCRIPTION = "The first turn of a queued run has the time of its start (QU-1)."
-MODULE = "fusee.journal.history"
-FRAGMENT = "        history.resumed_us = at_us\n"
-INSTEAD = "        pass\n"
-LEVEL = "queues"
-SCENARIO = "queues_wake_in_time"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that has inherited its slot waits for another, and is admitted again (QU-1)."
-MODULE = "fusee.journal.control"
-FRAGMENT = "record, not record.has_slot"
-INSTEAD = "record, record.stage != QueueStage.ADMITTED"
-LEVEL = "queues"
-SCENARIO = "queues_survive_crashes"

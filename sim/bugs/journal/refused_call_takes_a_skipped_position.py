@@ -1,6 +1,0 @@
-DESCRIPTION = "Replay skips the arguments of a refused call, which then takes the next position."
-MODULE = "fusee.sdk.activation"
-FRAGMENT = "machine.refused_at = machine.next_position"
-INSTEAD = "pass"
-LEVEL = "full"
-SCENARIO = "a_replay_skips_only_finished_inputs"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A replay gives the time of a removed read to a read of the next turn (J-21)."
-MODULE = "fusee.journal.machine"
-FRAGMENT = "            self.time_reads.skip_at_rest(self, history, upcoming)"
-INSTEAD = "            pass"
-LEVEL = "full"
-SCENARIO = "a_deploy_keeps_the_times_of_a_run"
-EQUIVALENT = "The workloads of random seeds keep their reads of the time."

@@ -1,6 +1,0 @@
-DESCRIPTION = "Replay skips the input of a step that has still to run."
-MODULE = "fusee.journal.skipped_inputs"
-FRAGMENT = "if record.position in bases and record.position in finished:"
-INSTEAD = "if record.position in bases:"
-LEVEL = "full"
-SCENARIO = "a_replay_skips_only_finished_inputs"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A run goes on although each replay passes another input (J-28)."
-MODULE = "fusee.journal.machine"
-FRAGMENT = "self._changes().compare(self._time_reads.hints.inputs)"
-INSTEAD = "pass"
-LEVEL = "full"
-SCENARIO = "changed_inputs_skip_no_work"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A reset run that has waited in its queue goes on at the time of the reset (QU-12)."
-MODULE = "fusee.journal.history"
-FRAGMENT = "deliveries[-1].at_us == reset.at_us:"
-INSTEAD = "False:"
-LEVEL = "queues"
-SCENARIO = "queues_wake_in_time"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A run is held for an input that both replays have passed (J-28)."
-MODULE = "fusee.journal.changed_inputs"
-FRAGMENT = "if digests[0].get(change.position) != digests[1].get(change.position)"
-INSTEAD = ""
-LEVEL = "full"
-SCENARIO = "changed_inputs_skip_no_work"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A unit's tag does not cover the unit's position in its file (H-8)."
-MODULE = "fusee.log.tags"
-FRAGMENT = "    return unit ^ unit << 7\n"
-INSTEAD = "    return unit % BLOCK_UNITS\n"
-LEVEL = "byte"
-SCENARIO = "blocks_know_their_place"
-FAILURE = "A write lands at the wrong offset, and both the misplaced data and the stale data have valid checksums."

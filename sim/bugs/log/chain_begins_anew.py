@@ -1,7 +1,0 @@
-DESCRIPTION = "The frame after a torn end does not link to the previous frame (I-8)."
-MODULE = "fusee.log.segment_writer"
-FRAGMENT = "        self.prev_local = end.prev_local\n"
-INSTEAD = "        self.prev_local = end.prev_local if end.case == 1 else bytes(16)\n"
-LEVEL = "byte"
-SCENARIO = "the_chain_continues_after_a_torn_end"
-FAILURE = "After a torn batch the log's hash chain starts again, and forks."

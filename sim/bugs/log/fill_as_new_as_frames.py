@@ -1,6 +1,0 @@
-DESCRIPTION = "A new segment is prefilled with tags that are as new as its first frame (S-6)."
-MODULE = "fusee.log.segment"
-FRAGMENT = "    base = tag_base(header.first_seq - 1, header.file_key)"
-INSTEAD = "    base = tag_base(header.first_seq, header.file_key)"
-LEVEL = "byte"
-SCENARIO = "new_logs_are_empty"

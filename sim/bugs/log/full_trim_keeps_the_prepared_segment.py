@@ -1,6 +1,0 @@
-DESCRIPTION = "A full trim ends in a segment that was recycled before it began (S-26)."
-MODULE = "fusee.log.segment_writer"
-FRAGMENT = "self.header.number + 1 + is_next_taken"
-INSTEAD = "self.header.number + 1"
-LEVEL = "byte"
-SCENARIO = "full_trims_may_be_cut_off"

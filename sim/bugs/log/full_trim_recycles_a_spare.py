@@ -1,6 +1,0 @@
-DESCRIPTION = "A full trim takes a recycled segment for a fresh one, so old frames stay (S-26)."
-MODULE = "fusee.log.segment_writer"
-FRAGMENT = " and not self.fresh_from:"
-INSTEAD = ":"
-LEVEL = "byte"
-SCENARIO = "full_trims_may_be_cut_off"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A log is trimmed to the second-last mark, however little of it that leaves (C-15)."
-MODULE = "fusee.log.retained_length"
-FRAGMENT = "    left_bytes = kept_bytes // 2"
-INSTEAD = "    left_bytes = 0"
-LEVEL = "cluster"
-SCENARIO = "marks_trim_only_old_segments"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A log is trimmed to a standalone engine's seal, which names no batch."
-MODULE = "fusee.log.start_points"
-FRAGMENT = "before = content.log.head  #"
-INSTEAD = "before = batch if kind == FrameKind.SEAL else content.log.head  #"
-LEVEL = "group"
-SCENARIO = "founding_logs_can_be_trimmed"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A batch counts as proof that earlier batches of the same write were durable."
-MODULE = "fusee.log.bracket"
-FRAGMENT = "        return envelope.log_gen % 2 == 0 and envelope.durable_op == envelope.op - 1"
-INSTEAD = "        return envelope.log_gen % 2 == 0"
-LEVEL = "group"
-SCENARIO = "torn_writes_end_where_they_tore"

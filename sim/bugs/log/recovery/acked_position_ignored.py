@@ -1,6 +1,0 @@
-DESCRIPTION = "Recovery ignores the durable position that a later frame records (S-12)."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "        if envelope.durable_op > chain.op:"
-INSTEAD = "        if envelope.durable_op > envelope.op:"
-LEVEL = "byte"
-SCENARIO = "missing_durable_batches_are_detected"

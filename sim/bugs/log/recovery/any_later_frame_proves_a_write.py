@@ -1,6 +1,0 @@
-DESCRIPTION = "Any frame that follows an interrupted write proves that it was complete (S-25)."
-MODULE = "fusee.log.recovery.replica_scan"
-FRAGMENT = "                if begins_write(later):"
-INSTEAD = "                if later.op > envelope.op:"
-LEVEL = "group"
-SCENARIO = "interrupted_writes_stay_dropped"

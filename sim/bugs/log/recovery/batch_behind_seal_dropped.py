@@ -1,6 +1,0 @@
-DESCRIPTION = "A damaged seal ends the log, even if the next batch is intact."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "    if evidence.next_batch is not None and may_be_seal:"
-INSTEAD = "    if evidence.next_batch is not None and evidence.witness is not None:"
-LEVEL = "byte"
-SCENARIO = "batches_behind_damaged_seals_are_missed"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A last frame with a bad checksum is treated as a torn write (S-9)."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "    known = EndClass.FAULTY if finding.case == 4 else EndClass.UNKNOWN"
-INSTEAD = "    known = EndClass.TORN"
-LEVEL = "byte"
-SCENARIO = "damaged_ends_are_in_doubt"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A damaged frame is treated as a seal, although its header says that it is a batch."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "    may_be_seal = finding.identity is None and not finding.has_older_unit"
-INSTEAD = "    may_be_seal = not finding.has_older_unit"
-LEVEL = "byte"
-SCENARIO = "old_batches_are_not_taken_for_the_next"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A log is rebuilt whenever a gap ends inside an older view's write (S-25)."
-MODULE = "fusee.log.recovery.replica_scan"
-FRAGMENT = "            if later.prev_local == envelope.hash:"
-INSTEAD = "            if later.prev_local == envelope.prev_local:"
-LEVEL = "group"
-SCENARIO = "gaps_may_end_inside_a_write"
-EQUIVALENT = "A rebuild costs time and space, but keeps every batch that the scan would have found."

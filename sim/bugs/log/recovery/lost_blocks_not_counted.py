@@ -1,6 +1,0 @@
-DESCRIPTION = "A rebuilt log claims to end for certain at its last intact batch (S-22)."
-MODULE = "fusee.log.recovery.salvage"
-FRAGMENT = "                self.last_op += 1\n"
-INSTEAD = "                pass\n"
-LEVEL = "group"
-SCENARIO = "a_lost_segment_is_in_doubt"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A seal that the disk has lost ends the log, although the next batch follows (S-7)."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "                after_lost_seal = place"
-INSTEAD = "                after_lost_seal = None"
-LEVEL = "byte"
-SCENARIO = "lost_seals_are_detected"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A rebuilt log accepts any intact batch that is found for an op (S-21)."
-MODULE = "fusee.log.recovery.salvage"
-FRAGMENT = "        proven = [one for one in found.values() if op <= proven_op[one.view]]\n"
-INSTEAD = "        proven = list(found.values())\n"
-LEVEL = "group"
-SCENARIO = "salvage_keeps_no_dropped_batch"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A log may be trimmed to a segment whose preceding batch is unknown."
-MODULE = "fusee.log.recovery.replica_scan"
-FRAGMENT = "is_clear = not self._assembly.may_miss_batch"
-INSTEAD = "is_clear = True"
-LEVEL = "group"
-SCENARIO = "logs_begin_where_their_head_is_known"

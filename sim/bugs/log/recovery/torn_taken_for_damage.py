@@ -1,7 +1,0 @@
-DESCRIPTION = "A unit that was never written does not count as proof that the frame is torn."
-MODULE = "fusee.log.recovery.damage"
-FRAGMENT = "    return any(is_older(seq, newest_seq) for seq in seqs)"
-INSTEAD = "    return all(is_older(seq, newest_seq) for seq in seqs)"
-LEVEL = "byte"
-SCENARIO = "torn_ends_are_certain"
-FAILURE = "Power fails everywhere while a batch is written. Each torn copy counts as damage, so no member may drop it."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member's log ends for certain before a block that cannot be read (S-9)."
-MODULE = "fusee.log.recovery.replica_scan"
-FRAGMENT = "is_certain = finding.has_older_unit and not self._assembly.may_miss_batch"
-INSTEAD = "is_certain = not self._assembly.may_miss_batch"
-LEVEL = "group"
-SCENARIO = "used_files_keep_their_damage"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A log that ends before the batch its superblock vouches for is opened (I-4)."
-MODULE = "fusee.log.recovery.standalone_scan"
-FRAGMENT = "        if durable_op > chain.op:"
-INSTEAD = "        if durable_op > chain.op and evidence.is_later_frame:"
-LEVEL = "byte"
-SCENARIO = "vouches_are_kept"

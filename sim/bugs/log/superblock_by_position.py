@@ -1,7 +1,0 @@
-DESCRIPTION = "The superblock copy that is written first is assumed to be the newest."
-MODULE = "fusee.log.superblock"
-FRAGMENT = "    chosen = max(agreed, key=lambda copy: copy.sequence)"
-INSTEAD = "    chosen = good[0]"
-LEVEL = "byte"
-SCENARIO = "superblocks_never_go_back"
-FAILURE = "The newest copy of the superblock is corrupted and an older one is used, so a promise goes back."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A repair of the superblock rewrites its copies in order, good ones included."
-MODULE = "fusee.log.superblock"
-FRAGMENT = "    return bad + other\n"
-INSTEAD = "    return list(range(COPY_COUNT)) if bad or other else []\n"
-LEVEL = "byte"
-SCENARIO = "repairs_keep_what_they_repair_from"
-FAILURE = "Only two copies of the superblock are current. The repair starts by rewriting one of them, and is interrupted."

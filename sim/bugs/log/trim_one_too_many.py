@@ -1,6 +1,0 @@
-DESCRIPTION = "A trim removes the segment whose last batch is still needed."
-MODULE = "fusee.log.standalone_writer"
-FRAGMENT = "            is_needed = after.base.op >= before_op or"
-INSTEAD = "            is_needed = after.base.op > before_op or"
-LEVEL = "byte"
-SCENARIO = "trims_keep_what_is_needed"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A tag is trusted without its checksum, so garbage can prove that a unit is stale."
-MODULE = "fusee.log.tags"
-FRAGMENT = "        self.is_valid = tag != 0 and difference in (0, FIRST_MARK)"
-INSTEAD = "        self.is_valid = tag != 0"
-LEVEL = "byte"
-SCENARIO = "damaged_ends_are_in_doubt"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A segment that a crash left out of the superblock is not added at the next boot."
-MODULE = "fusee.log.boot"
-FRAGMENT = "        segment_max = max(segment_max, newest_segment)"
-INSTEAD = "        segment_max = max(segment_max, end.write_segment)"
-LEVEL = "byte"
-SCENARIO = "unnoted_segments_are_noted"

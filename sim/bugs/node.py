@@ -1,0 +1,472 @@
+"""Deliberate bugs in `fusee.node`."""
+
+from sim.bugs import Bug
+
+BUGS = (
+    Bug(
+        name="displaced_replica_calls",
+        description="A directory that is started on another machine calls its group by itself (L-9).",
+        module="fusee.node.addresses",
+        fragment="        peers.unbound_address = own.address\n",
+        instead="",
+        level="members",
+        scenario="a_displaced_replica_waits_for_the_operator",
+        equivalent="No seed runs a copy beside its original, and a single directory may join anywhere.",
+    ),
+    Bug(
+        name="learner_brings_its_time",
+        description="A learner's new directory takes its group time from the learner's own clock (TM-2).",
+        module="fusee.node.admin.bootstrap",
+        fragment="format_directory(self._device, new, now_us=0)",
+        instead="format_directory(self._device, new, now_us=self._environment.clock.wall_us())",
+        level="cluster",
+        scenario="a_new_member_brings_no_time",
+    ),
+    Bug(
+        name="node_keeps_a_full_lead",
+        description="A primary whose disk is full rejects starts but stays primary (GN-10).",
+        module="fusee.node.admin.handover",
+        fragment="(slot := policy.healthier_successor())",
+        instead="(slot := None)",
+        level="cluster",
+        scenario="a_full_primary_hands_over",
+    ),
+    Bug(
+        name="epoch_change_hides_interrupted_steps",
+        description="The reply to a change of epoch names none of the steps that were cut off (HO-6).",
+        module="fusee.node.admin.reconfig",
+        fragment="cut_off=report.cut_off, ",
+        instead="",
+        level="cluster",
+        scenario="interrupted_steps_are_reported",
+        equivalent="Only the operator's report is wrong, and random seeds do not read it.",
+    ),
+    Bug(
+        name="replaced_at_once",
+        description="An operator is told that a replica is a member as soon as the change is requested (M-11).",
+        module="fusee.node.admin.reconfig",
+        fragment="        self._node.change(members, done.set_result, level)\n",
+        instead="        self._node.change(members, bool, level)\n        done.set_result(True)\n",
+        level="cluster",
+        scenario="a_blank_replica_waits_for_its_operator",
+    ),
+    Bug(
+        name="engine_clock_behind_log",
+        description="An engine uses its own clock, even where that is behind the log's time.",
+        module="fusee.node.commit_log_base",
+        fragment="""\
+        if now_us > self.recent_us:
+            self.recent_us = now_us
+            return now_us
+        return self._slowed_time_us()
+""",
+        instead="""\
+        self.recent_us = now_us
+        return now_us
+""",
+        level="cluster",
+        scenario="time_is_monotonic_after_a_failover",
+    ),
+    Bug(
+        name="failed_replica_waits_for_ever",
+        description="A replica that has failed its deploy check never serves as the last one (DC-13).",
+        module="fusee.node.deferral",
+        fragment="return is_within_wait(waited_ns, is_checking=is_checking)",
+        instead="return True",
+        level="deploys",
+        scenario="a_bad_build_serves_as_the_last",
+    ),
+    Bug(
+        name="node_hides_that_it_closes",
+        description="A closing replica lets its primary take it for a good successor (GN-20).",
+        module="fusee.node.engine_monitor",
+        fragment=" or node.handover_policy.is_closing",
+        instead="",
+        level="health",
+        scenario="the_successor_is_not_leaving",
+    ),
+    Bug(
+        name="node_ignores_unreached_members",
+        description="A primary stays although only a backup reaches all members (PG-5).",
+        module="fusee.node.engine_monitor",
+        fragment="len(peers) + WORKERS_REACH",
+        instead="WORKERS_REACH",
+        level="progress",
+        scenario="a_better_connected_replica_leads",
+    ),
+    Bug(
+        name="node_leads_while_starved",
+        description="A server that gets too little CPU time keeps leading (PG-9).",
+        module="fusee.node.engine_monitor",
+        fragment="            timer.poll()\n",
+        instead="",
+        level="progress",
+        scenario="a_starved_server_hands_over",
+    ),
+    Bug(
+        name="node_leads_with_a_hung_engine",
+        description="A primary whose application hangs keeps leading (PG-6).",
+        module="fusee.node.engine_monitor",
+        fragment="text if is_overdue else self._slowness",
+        instead="self._slowness",
+        level="progress",
+        scenario="a_hung_primary_hands_over",
+    ),
+    Bug(
+        name="node_never_probes_its_engine",
+        description="The node does not notice that the application's loop is blocked (GN-20, AD-20).",
+        module="fusee.node.engine_monitor",
+        fragment="            self._probe.poll()\n",
+        instead="",
+        level="health",
+        scenario="a_blocked_backup_is_not_healthy",
+    ),
+    Bug(
+        name="engine_stays_quiesced",
+        description="An engine that has quiesced for a withdrawn change never works again (HO-7).",
+        module="fusee.node.group_node",
+        fragment="        elif self.quiescence.is_in_vain():",
+        instead="        elif False:",
+        level="cluster",
+        scenario="an_abandoned_change_stops_no_work",
+    ),
+    Bug(
+        name="epoch_ends_under_running_steps",
+        description="A primary ends the epoch without letting its running steps finish (HO-6).",
+        module="fusee.node.group_node",
+        fragment=" and self.quiescence.may_end_epoch():",
+        instead=":",
+        level="cluster",
+        scenario="steps_finish_before_the_epoch_ends",
+        equivalent="A step may run again after any view change; only the operator was promised less.",
+    ),
+    Bug(
+        name="failed_replica_does_not_wait",
+        description="A replica that has failed its deploy check leads while the good ones restart (DC-13).",
+        module="fusee.node.group_node",
+        fragment="if self.deferral.applies():",
+        instead="if False:",
+        level="deploys",
+        scenario="a_bad_build_waits_for_good_replicas",
+    ),
+    Bug(
+        name="node_acts_after_its_reign",
+        description="A deposed primary may keep acting for T_quorum (GN-4).",
+        module="fusee.node.group_node",
+        fragment="""\
+        self.may_act = NO_RIGHT_TO_ACT
+        self.handover_policy.target = None
+""",
+        instead="""\
+        self.handover_policy.target = None
+""",
+        level="node",
+        scenario="the_right_to_act_ends_with_the_reign",
+    ),
+    Bug(
+        name="node_handover_stays_on_short_path",
+        description="A node stays on the short path while a handover waits for a commit (N-16).",
+        module="fusee.node.group_node",
+        fragment="if is_halted or is_mark_due or",
+        instead="if is_mark_due or",
+        level="node",
+        scenario="a_handover_follows_the_last_commit",
+    ),
+    Bug(
+        name="node_leads_on_undecided",
+        description="An engine becomes primary before its inherited batches are committed (GN-1).",
+        module="fusee.node.group_node",
+        fragment="        if not is_primary or state.commit_op < state.barrier_op:",
+        instead="        if not is_primary:",
+        level="node",
+        scenario="a_reign_begins_behind_its_barrier",
+        failure="A new primary answers that a run does not exist before it knows that an inherited batch is committed.",
+    ),
+    Bug(
+        name="node_leads_unfollowed",
+        description="An engine with no uncommitted inherited batches becomes primary before a quorum has replied (GN-1, GN-4).",
+        module="fusee.node.group_node",
+        fragment=" and is_followed(state)\n",
+        instead="\n",
+        level="cluster",
+        scenario="a_late_primary_does_not_act",
+    ),
+    Bug(
+        name="node_orders_what_was_lost",
+        description="Record groups that were queued when a reign ended are ordered in the next one (GN-2).",
+        module="fusee.node.group_node",
+        fragment="""\
+            self._next = replace(self._next, before=self._next.reached)
+        self._tickets = Tickets()""",
+        instead="            self._next = replace(self._next, before=self._next.reached)",
+        level="node",
+        scenario="groups_of_a_lost_reign_are_void",
+    ),
+    Bug(
+        name="node_renews_its_own_right",
+        description="Any activity of a primary renews its right to act, not only a quorum's reply (GN-4).",
+        module="fusee.node.group_node",
+        fragment="""\
+        self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
+        # Read the clock last""",
+        instead="""\
+        self.may_act = (reign, self._clock.monotonic_ns() + state.quorum_ns)
+        # Read the clock last""",
+        level="node",
+        scenario="the_right_to_act_outlives_nothing",
+        failure="A lease outlives a handover, a restart or a suspension. Fusee's only lease is the right to act; `tla/ReadLease.tla` models what a read lease would need.",
+    ),
+    Bug(
+        name="node_survives_its_disk",
+        description="A failed disk operation is treated as done (GN-5, SD-6).",
+        module="fusee.node.group_node",
+        fragment="""\
+        if error is not None:
+            self.stop(error)
+        elif self._is_working:""",
+        instead="        if self._is_working:",
+        level="node",
+        scenario="a_failed_duty_ends_its_node",
+    ),
+    Bug(
+        name="node_writes_first",
+        description="The primary begins its own write before it ships the batch (N-1).",
+        module="fusee.node.group_node",
+        fragment="""\
+        for slot, message in ready.messages:
+            self._transport.send(slot, message)
+        if not ready.is_routine:
+            self._carry_out_rest(ready)
+        elif ready.write is not None:
+            self._submit(ready.write)
+""",
+        instead="""\
+        if not ready.is_routine:
+            self._carry_out_rest(ready)
+        elif ready.write is not None:
+            self._submit(ready.write)
+        for slot, message in ready.messages:
+            self._transport.send(slot, message)
+""",
+        level="node",
+        scenario="batches_are_sent_before_they_are_written",
+    ),
+    Bug(
+        name="drained_node_hands_over_to_the_unfit",
+        description="A drained replica that is elected hands over to one that is closing (GN-8).",
+        module="fusee.node.handover_policy",
+        fragment="best in state.unfit or ",
+        instead="",
+        level="health",
+        scenario="the_successor_is_not_leaving",
+    ),
+    Bug(
+        name="failed_primary_stays",
+        description="A primary that has failed its deploy check stays when a good one is back (DC-9).",
+        module="fusee.node.handover_policy",
+        fragment="if self._state.deploy_rank == DeployRank.FAILED and self._has_passed_successor():",
+        instead="if False:",
+        level="deploys",
+        scenario="a_bad_build_serves_as_the_last",
+    ),
+    Bug(
+        name="node_hands_over_to_less_code",
+        description="A closing primary may choose a replica that lacks code (GN-23).",
+        module="fusee.node.handover_policy",
+        fragment="is_staying, -missing, durable_op",
+        instead="is_staying, 0, durable_op",
+        level="health",
+        scenario="the_successor_has_the_code",
+    ),
+    Bug(
+        name="node_hands_over_to_the_drained",
+        description="A closing primary may choose a drained replica (GN-8).",
+        module="fusee.node.handover_policy",
+        fragment="*ability, is_staying, -missing",
+        instead="*ability, True, -missing",
+        level="health",
+        scenario="the_successor_is_not_leaving",
+    ),
+    Bug(
+        name="node_hands_over_to_the_unfit",
+        description="A closing primary may choose a replica whose loop is blocked (GN-20).",
+        module="fusee.node.handover_policy",
+        fragment="*is_connected, is_fit, can_take_work",
+        instead="*is_connected, True, can_take_work",
+        level="health",
+        scenario="a_blocked_replica_is_chosen_last",
+        equivalent="That replica hands over again at once, so the group loses only one view change.",
+    ),
+    Bug(
+        name="node_keeps_its_hang_secret",
+        description="The group is not told of a hang, so it neither backs off nor excuses runs (PG-7).",
+        module="fusee.node.handover_policy",
+        fragment="if self.hang and self._tracker.is_leading:",
+        instead="if False:",
+        level="progress",
+        scenario="hangs_back_off_and_blame_no_run",
+    ),
+    Bug(
+        name="node_leads_although_unfit",
+        description="An elected replica whose loop is known to be blocked does not hand over at once (GN-21).",
+        module="fusee.node.handover_policy",
+        fragment="self._state.is_unfit and self._good_successor() is not None",
+        instead="False",
+        level="health",
+        scenario="a_blocked_replica_is_chosen_last",
+        equivalent="It hands over seconds later, when its loop has also missed the election.",
+    ),
+    Bug(
+        name="node_leads_with_less_code",
+        description="A replica that lacks code stays primary after a crash (GN-23).",
+        module="fusee.node.handover_policy",
+        fragment="(is_unwilling or self._lacks_code())",
+        instead="is_unwilling",
+        level="health",
+        scenario="the_successor_has_the_code",
+    ),
+    Bug(
+        name="node_leads_without_a_store",
+        description="A replica stays primary while it waits for another replica's store (GN-10).",
+        module="fusee.node.handover_policy",
+        fragment="        if self._state.checkpoints.fetch is not None:",
+        instead="        if False:",
+        level="cluster",
+        scenario="a_primary_without_a_store_hands_over",
+    ),
+    Bug(
+        name="node_misses_a_block_at_its_election",
+        description="A primary whose loop has never heard of its election stays primary (GN-21).",
+        module="fusee.node.handover_policy",
+        fragment="        if self.has_missed_election:",
+        instead="        if False:",
+        level="health",
+        scenario="a_blocked_replica_is_chosen_last",
+    ),
+    Bug(
+        name="node_passes_to_full_disks",
+        description="A full primary hands over to members that have no room either (GN-10).",
+        module="fusee.node.handover_policy",
+        fragment="        return slot in state.roomy and state",
+        instead="        return state",
+        level="cluster",
+        scenario="a_full_primary_hands_over",
+    ),
+    Bug(
+        name="unchecked_replica_leads",
+        description="An elected replica leads although it has not passed its deploy check (DC-9).",
+        module="fusee.node.handover_policy",
+        fragment="if self.target is None and self._hands_back():",
+        instead="if False:",
+        level="deploys",
+        scenario="a_bad_build_hands_back",
+    ),
+    Bug(
+        name="seal_counted_as_batch",
+        description="The completion of a seal's write is treated as the completion of a batch.",
+        module="fusee.node.local_node",
+        fragment="""\
+        if not self.storage.submit_seal(durable_op, self._sealed):
+""",
+        instead="""\
+        self._writing_op = OpNumber(durable_op + 1)
+        if not self.storage.submit_seal(durable_op, self._written):
+""",
+        level="full",
+        scenario="idle_logs_are_sealed",
+    ),
+    Bug(
+        name="seal_never_written",
+        description="An idle log is not sealed, so nothing proves its last batch (S-7).",
+        module="fusee.node.local_node",
+        fragment="        if self.busy or not self.needs_seal:",
+        instead="        if self.busy or self._witnessed_op <= self._durable_op:",
+        level="full",
+        scenario="a_closed_log_misses_its_last_batch",
+    ),
+    Bug(
+        name="node_reads_for_every_request",
+        description="The node's thread reads the disk for each copy of a peer's request (PG-3).",
+        module="fusee.node.node_thread",
+        fragment="            self.node.peer_reads.run_on(self._log_reader.add, self._wake)\n",
+        instead="",
+        level="progress",
+        scenario="catch_up_stalls_no_donor",
+    ),
+    Bug(
+        name="stalled_connections_stay_open",
+        description="A node keeps a connection on which an awaited member has long been silent (GN-22).",
+        module="fusee.node.node_thread",
+        fragment="        self._stalls.tick(now_ns)\n",
+        instead="",
+        level="cluster",
+        scenario="stalled_connections_are_replaced",
+        equivalent="Random seeds have no proxies, so their kernels close every silent connection.",
+    ),
+    Bug(
+        name="node_queues_repeated_reads",
+        description="Each copy of a peer's request joins the queue of reads (PG-3).",
+        module="fusee.node.peer_reads",
+        fragment="            self._busy.add(key)\n",
+        instead="",
+        level="progress",
+        scenario="catch_up_stalls_no_donor",
+    ),
+    Bug(
+        name="clocks_not_compared",
+        description="The primary uses its own clock without comparing it with the others (TM-2).",
+        module="fusee.node.replicated_commit_log",
+        fragment="GroupClock(node, clock)",
+        instead="clock",
+        level="cluster",
+        scenario="one_clock_ends_no_sleep",
+        failure="The primary's clock is an hour ahead: timers fire early, and then time stands still for an hour.",
+    ),
+    Bug(
+        name="node_commits_by_number",
+        description="A ticket is compared without its reign (GN-2).",
+        module="fusee.node.replicated_commit_log",
+        fragment="            if reached.reign == self.reign and isinstance(self.role, PrimaryRole):",
+        instead="            if isinstance(self.role, PrimaryRole):",
+        level="node",
+        scenario="tickets_belong_to_their_reign",
+    ),
+    Bug(
+        name="node_forgets_last_commits",
+        description="A slow engine is never notified of the last commits of its reign (GN-3).",
+        module="fusee.node.replicated_commit_log",
+        fragment="        for reached in (snapshot.before, snapshot.reached):\n",
+        instead="        for reached in (snapshot.reached,):\n",
+        level="node",
+        scenario="commits_arrive_before_role_changes",
+    ),
+    Bug(
+        name="quorum_returns_unheard",
+        description="The engine is not notified that its quorum is back, so waiting work never starts.",
+        module="fusee.node.replicated_commit_log",
+        fragment="snapshot.is_halted != before.is_halted or snapshot.renewals != before.renewals:",
+        instead="snapshot.is_halted and not before.is_halted:",
+        level="cluster",
+        scenario="work_resumes_when_the_quorum_returns",
+    ),
+    Bug(
+        name="backups_send_no_pings",
+        description="A backup sends no pings, so the other backups close idle connections to it (GN-22).",
+        module="fusee.node.stalled_connections",
+        fragment="self._peers.send(slot, Ping(state.epoch, state.saved_view))",
+        instead="pass",
+        level="cluster",
+        scenario="backups_replace_a_silent_link",
+        equivalent="The backups reconnect at once, which random seeds also cause and tolerate.",
+    ),
+    Bug(
+        name="silent_link_between_backups_stays_open",
+        description="A backup does not notice that nothing arrives from another backup (GN-22).",
+        module="fusee.node.stalled_connections",
+        fragment="[state.primary, *pinged] if state.is_normal else [state.primary]",
+        instead="[state.primary]",
+        level="cluster",
+        scenario="backups_replace_a_silent_link",
+        equivalent="Random seeds have no proxies, so their kernels close every silent connection.",
+    ),
+)

@@ -1,7 +1,0 @@
-DESCRIPTION = "A backup sends no pings, so the other backups close idle connections to it (GN-22)."
-MODULE = "fusee.node.stalled_connections"
-FRAGMENT = "self._peers.send(slot, Ping(state.epoch, state.saved_view))"
-INSTEAD = "pass"
-LEVEL = "cluster"
-SCENARIO = "backups_replace_a_silent_link"
-EQUIVALENT = "The backups reconnect at once, which random seeds also cause and tolerate."

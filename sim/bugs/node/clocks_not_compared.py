@@ -1,7 +1,0 @@
-DESCRIPTION = "The primary uses its own clock without comparing it with the others (TM-2)."
-MODULE = "fusee.node.replicated_commit_log"
-FRAGMENT = "GroupClock(node, clock)"
-INSTEAD = "clock"
-LEVEL = "cluster"
-SCENARIO = "one_clock_ends_no_sleep"
-FAILURE = "The primary's clock is an hour ahead: timers fire early, and then time stands still for an hour."

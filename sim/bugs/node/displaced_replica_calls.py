@@ -1,7 +1,0 @@
-DESCRIPTION = "A directory that is started on another machine calls its group by itself (L-9)."
-MODULE = "fusee.node.addresses"
-FRAGMENT = "        peers.unbound_address = own.address\n"
-INSTEAD = ""
-LEVEL = "members"
-SCENARIO = "a_displaced_replica_waits_for_the_operator"
-EQUIVALENT = "No seed runs a copy beside its original, and a single directory may join anywhere."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A drained replica that is elected hands over to one that is closing (GN-8)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "best in state.unfit or "
-INSTEAD = ""
-LEVEL = "health"
-SCENARIO = "the_successor_is_not_leaving"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An engine that has quiesced for a withdrawn change never works again (HO-7)."
-MODULE = "fusee.node.group_node"
-FRAGMENT = "        elif self.quiescence.is_in_vain():"
-INSTEAD = "        elif False:"
-LEVEL = "cluster"
-SCENARIO = "an_abandoned_change_stops_no_work"

@@ -1,7 +1,0 @@
-DESCRIPTION = "The reply to a change of epoch names none of the steps that were cut off (HO-6)."
-MODULE = "fusee.node.admin.reconfig"
-FRAGMENT = "cut_off=report.cut_off, "
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "interrupted_steps_are_reported"
-EQUIVALENT = "Only the operator's report is wrong, and random seeds do not read it."

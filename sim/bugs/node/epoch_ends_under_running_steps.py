@@ -1,7 +1,0 @@
-DESCRIPTION = "A primary ends the epoch without letting its running steps finish (HO-6)."
-MODULE = "fusee.node.group_node"
-FRAGMENT = " and self.quiescence.may_end_epoch():"
-INSTEAD = ":"
-LEVEL = "cluster"
-SCENARIO = "steps_finish_before_the_epoch_ends"
-EQUIVALENT = "A step may run again after any view change; only the operator was promised less."

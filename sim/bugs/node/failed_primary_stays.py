@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary that has failed its deploy check stays when a good one is back (DC-9)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "if self._state.deploy_rank == DeployRank.FAILED and self._has_passed_successor():"
-INSTEAD = "if False:"
-LEVEL = "deploys"
-SCENARIO = "a_bad_build_serves_as_the_last"

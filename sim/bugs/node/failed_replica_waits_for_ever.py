@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica that has failed its deploy check never serves as the last one (DC-13)."
-MODULE = "fusee.node.deferral"
-FRAGMENT = "return is_within_wait(waited_ns, is_checking=is_checking)"
-INSTEAD = "return True"
-LEVEL = "deploys"
-SCENARIO = "a_bad_build_serves_as_the_last"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A learner's new directory takes its group time from the learner's own clock (TM-2)."
-MODULE = "fusee.node.admin.bootstrap"
-FRAGMENT = "format_directory(self._device, new, now_us=0)"
-INSTEAD = "format_directory(self._device, new, now_us=self._environment.clock.wall_us())"
-LEVEL = "cluster"
-SCENARIO = "a_new_member_brings_no_time"

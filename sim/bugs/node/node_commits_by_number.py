@@ -1,6 +1,0 @@
-DESCRIPTION = "A ticket is compared without its reign (GN-2)."
-MODULE = "fusee.node.replicated_commit_log"
-FRAGMENT = "            if reached.reign == self.reign and isinstance(self.role, PrimaryRole):"
-INSTEAD = "            if isinstance(self.role, PrimaryRole):"
-LEVEL = "node"
-SCENARIO = "tickets_belong_to_their_reign"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A slow engine is never notified of the last commits of its reign (GN-3)."
-MODULE = "fusee.node.replicated_commit_log"
-FRAGMENT = "        for reached in (snapshot.before, snapshot.reached):\n"
-INSTEAD = "        for reached in (snapshot.reached,):\n"
-LEVEL = "node"
-SCENARIO = "commits_arrive_before_role_changes"

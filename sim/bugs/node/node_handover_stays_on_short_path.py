@@ -1,6 +1,0 @@
-DESCRIPTION = "A node stays on the short path while a handover waits for a commit (N-16)."
-MODULE = "fusee.node.group_node"
-FRAGMENT = "if is_halted or is_mark_due or"
-INSTEAD = "if is_mark_due or"
-LEVEL = "node"
-SCENARIO = "a_handover_follows_the_last_commit"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing primary may choose a replica that lacks code (GN-23)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "is_staying, -missing, durable_op"
-INSTEAD = "is_staying, 0, durable_op"
-LEVEL = "health"
-SCENARIO = "the_successor_has_the_code"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing primary may choose a drained replica (GN-8)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "*ability, is_staying, -missing"
-INSTEAD = "*ability, True, -missing"
-LEVEL = "health"
-SCENARIO = "the_successor_is_not_leaving"

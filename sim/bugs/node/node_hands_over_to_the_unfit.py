@@ -1,7 +1,0 @@
-DESCRIPTION = "A closing primary may choose a replica whose loop is blocked (GN-20)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "*is_connected, is_fit, can_take_work"
-INSTEAD = "*is_connected, True, can_take_work"
-LEVEL = "health"
-SCENARIO = "a_blocked_replica_is_chosen_last"
-EQUIVALENT = "That replica hands over again at once, so the group loses only one view change."

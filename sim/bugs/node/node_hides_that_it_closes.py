@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing replica lets its primary take it for a good successor (GN-20)."
-MODULE = "fusee.node.engine_monitor"
-FRAGMENT = " or node.handover_policy.is_closing"
-INSTEAD = ""
-LEVEL = "health"
-SCENARIO = "the_successor_is_not_leaving"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary stays although only a backup reaches all members (PG-5)."
-MODULE = "fusee.node.engine_monitor"
-FRAGMENT = "len(peers) + WORKERS_REACH"
-INSTEAD = "WORKERS_REACH"
-LEVEL = "progress"
-SCENARIO = "a_better_connected_replica_leads"

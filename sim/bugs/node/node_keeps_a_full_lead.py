@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary whose disk is full rejects starts but stays primary (GN-10)."
-MODULE = "fusee.node.admin.handover"
-FRAGMENT = "(slot := policy.healthier_successor())"
-INSTEAD = "(slot := None)"
-LEVEL = "cluster"
-SCENARIO = "a_full_primary_hands_over"

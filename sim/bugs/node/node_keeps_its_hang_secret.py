@@ -1,6 +1,0 @@
-DESCRIPTION = "The group is not told of a hang, so it neither backs off nor excuses runs (PG-7)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "if self.hang and self._tracker.is_leading:"
-INSTEAD = "if False:"
-LEVEL = "progress"
-SCENARIO = "hangs_back_off_and_blame_no_run"

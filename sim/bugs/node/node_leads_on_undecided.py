@@ -1,7 +1,0 @@
-DESCRIPTION = "An engine becomes primary before its inherited batches are committed (GN-1)."
-MODULE = "fusee.node.group_node"
-FRAGMENT = "        if not is_primary or state.commit_op < state.barrier_op:"
-INSTEAD = "        if not is_primary:"
-LEVEL = "node"
-SCENARIO = "a_reign_begins_behind_its_barrier"
-FAILURE = "A new primary answers that a run does not exist before it knows that an inherited batch is committed."

@@ -1,6 +1,0 @@
-DESCRIPTION = "An engine with no uncommitted inherited batches becomes primary before a quorum has replied (GN-1, GN-4)."
-MODULE = "fusee.node.group_node"
-FRAGMENT = " and is_followed(state)\n"
-INSTEAD = "\n"
-LEVEL = "cluster"
-SCENARIO = "a_late_primary_does_not_act"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server that gets too little CPU time keeps leading (PG-9)."
-MODULE = "fusee.node.engine_monitor"
-FRAGMENT = "            timer.poll()\n"
-INSTEAD = ""
-LEVEL = "progress"
-SCENARIO = "a_starved_server_hands_over"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica that lacks code stays primary after a crash (GN-23)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "(is_unwilling or self._lacks_code())"
-INSTEAD = "is_unwilling"
-LEVEL = "health"
-SCENARIO = "the_successor_has_the_code"

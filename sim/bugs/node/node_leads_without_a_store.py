@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica stays primary while it waits for another replica's store (GN-10)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "        if self._state.checkpoints.fetch is not None:"
-INSTEAD = "        if False:"
-LEVEL = "cluster"
-SCENARIO = "a_primary_without_a_store_hands_over"

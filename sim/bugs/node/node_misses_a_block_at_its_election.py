@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary whose loop has never heard of its election stays primary (GN-21)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "        if self.has_missed_election:"
-INSTEAD = "        if False:"
-LEVEL = "health"
-SCENARIO = "a_blocked_replica_is_chosen_last"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The node does not notice that the application's loop is blocked (GN-20, AD-20)."
-MODULE = "fusee.node.engine_monitor"
-FRAGMENT = "            self._probe.poll()\n"
-INSTEAD = ""
-LEVEL = "health"
-SCENARIO = "a_blocked_backup_is_not_healthy"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A full primary hands over to members that have no room either (GN-10)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "        return slot in state.roomy and state"
-INSTEAD = "        return state"
-LEVEL = "cluster"
-SCENARIO = "a_full_primary_hands_over"

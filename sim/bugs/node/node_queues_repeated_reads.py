@@ -1,6 +1,0 @@
-DESCRIPTION = "Each copy of a peer's request joins the queue of reads (PG-3)."
-MODULE = "fusee.node.peer_reads"
-FRAGMENT = "            self._busy.add(key)\n"
-INSTEAD = ""
-LEVEL = "progress"
-SCENARIO = "catch_up_stalls_no_donor"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The node's thread reads the disk for each copy of a peer's request (PG-3)."
-MODULE = "fusee.node.node_thread"
-FRAGMENT = "            self.node.peer_reads.run_on(self._log_reader.add, self._wake)\n"
-INSTEAD = ""
-LEVEL = "progress"
-SCENARIO = "catch_up_stalls_no_donor"

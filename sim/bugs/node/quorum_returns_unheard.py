@@ -1,6 +1,0 @@
-DESCRIPTION = "The engine is not notified that its quorum is back, so waiting work never starts."
-MODULE = "fusee.node.replicated_commit_log"
-FRAGMENT = "snapshot.is_halted != before.is_halted or snapshot.renewals != before.renewals:"
-INSTEAD = "snapshot.is_halted and not before.is_halted:"
-LEVEL = "cluster"
-SCENARIO = "work_resumes_when_the_quorum_returns"

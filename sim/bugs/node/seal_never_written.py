@@ -1,6 +1,0 @@
-DESCRIPTION = "An idle log is not sealed, so nothing proves its last batch (S-7)."
-MODULE = "fusee.node.local_node"
-FRAGMENT = "        if self.busy or not self.needs_seal:"
-INSTEAD = "        if self.busy or self._witnessed_op <= self._durable_op:"
-LEVEL = "full"
-SCENARIO = "a_closed_log_misses_its_last_batch"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A backup does not notice that nothing arrives from another backup (GN-22)."
-MODULE = "fusee.node.stalled_connections"
-FRAGMENT = "[state.primary, *pinged] if state.is_normal else [state.primary]"
-INSTEAD = "[state.primary]"
-LEVEL = "cluster"
-SCENARIO = "backups_replace_a_silent_link"
-EQUIVALENT = "Random seeds have no proxies, so their kernels close every silent connection."

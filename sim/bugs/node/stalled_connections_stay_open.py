@@ -1,7 +1,0 @@
-DESCRIPTION = "A node keeps a connection on which an awaited member has long been silent (GN-22)."
-MODULE = "fusee.node.node_thread"
-FRAGMENT = "        self._stalls.tick(now_ns)\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "stalled_connections_are_replaced"
-EQUIVALENT = "Random seeds have no proxies, so their kernels close every silent connection."

@@ -1,6 +1,0 @@
-DESCRIPTION = "An elected replica leads although it has not passed its deploy check (DC-9)."
-MODULE = "fusee.node.handover_policy"
-FRAGMENT = "if self.target is None and self._hands_back():"
-INSTEAD = "if False:"
-LEVEL = "deploys"
-SCENARIO = "a_bad_build_hands_back"

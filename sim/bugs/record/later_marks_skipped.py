@@ -1,6 +1,0 @@
-DESCRIPTION = "A backup skips record group marks that only a later release knows (K-4)."
-MODULE = "fusee.record.group"
-FRAGMENT = "    marks: Annotated[int, msgspec.Meta(ge=0, le=MARKS_MAX)]\n"
-INSTEAD = "    marks: int\n"
-LEVEL = "cluster"
-SCENARIO = "later_kinds_stop_a_backup"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary writes no mark for a peer that asked before the election (C-14)."
-MODULE = "fusee.runtime.store_sync.feeder"
-FRAGMENT = "(self.store.await_mark() or self._was_mark_refused)"
-INSTEAD = "self.store.await_mark()"
-LEVEL = "deploys"
-SCENARIO = "a_new_primary_writes_an_awaited_mark"

@@ -1,7 +1,0 @@
-DESCRIPTION = "Background work gets no time while other runs are at work (BG-2)."
-MODULE = "fusee.runtime.time_slicer"
-FRAGMENT = "self._credit_ns += share_ns or self._virtual_piece_ns"
-INSTEAD = "self._credit_ns = 0"
-LEVEL = "full"
-SCENARIO = "a_long_replay_shares_the_loop"
-EQUIVALENT = "The load of a random seed has gaps, in which the work goes on."

@@ -1,7 +1,0 @@
-DESCRIPTION = "Background work takes a slice in every pass of the loop, beside other runs (BG-1)."
-MODULE = "fusee.runtime.time_slicer"
-FRAGMENT = "gives_way = (has_turns or self._is_writing()) and"
-INSTEAD = "gives_way = False and"
-LEVEL = "full"
-SCENARIO = "a_long_replay_shares_the_loop"
-EQUIVALENT = "Other runs only take longer."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A lagging replica checks only the runs that it has already (DC-14)."
-MODULE = "fusee.runtime.deploy_check.replica"
-FRAGMENT = "if self._controller.leads or self._controller.folded_op >= head_op:"
-INSTEAD = "if True:"
-LEVEL = "deploys"
-SCENARIO = "a_lagging_replica_needs_evidence"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The deploy check passes over the input of a run that has not begun (DC-15)."
-MODULE = "fusee.sdk.activation"
-FRAGMENT = "self.refusal = Refusal(text_of(error), was_accepted)"
-INSTEAD = "self.refusal = Refusal(text_of(error), False)"
-LEVEL = "deploys"
-SCENARIO = "stored_inputs_outlast_a_deploy"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The deploy check does not decode the input of a schedule (DC-15)."
-MODULE = "fusee.sdk.schedules.operations"
-FRAGMENT = "workflow.signature.check_stored(definition.input)"
-INSTEAD = "pass"
-LEVEL = "deploys"
-SCENARIO = "stored_inputs_outlast_a_deploy"

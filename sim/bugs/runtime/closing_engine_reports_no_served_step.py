@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing engine refuses the requests of its own pools (RP-15)."
-MODULE = "fusee.runtime.lifecycle"
-FRAGMENT = "self._closed and not (self._is_draining_pools and FOR_POOLS.get())"
-INSTEAD = "self._closed"
-LEVEL = "pools_server"
-SCENARIO = "a_close_repeats_no_served_step"

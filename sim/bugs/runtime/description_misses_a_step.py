@@ -1,6 +1,0 @@
-DESCRIPTION = "A description calls a run waiting although it has called a step."
-MODULE = "fusee.engine.reports.describe"
-FRAGMENT = "    return OpenState.ACTIVE if steps else OpenState.WAITING"
-INSTEAD = "    return OpenState.WAITING"
-LEVEL = "model"
-SCENARIO = "descriptions_show_a_running_step"

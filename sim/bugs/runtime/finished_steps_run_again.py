@@ -1,6 +1,0 @@
-DESCRIPTION = "A deposed primary drops the outcomes of its finished and still running steps (LD-6)."
-MODULE = "fusee.runtime.backends.roles"
-FRAGMENT = "            self.forwarder.deposed(ended, running, stalled)\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "a_step_that_starves_its_primary_ends"

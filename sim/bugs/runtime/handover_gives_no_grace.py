@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned handover interrupts the running steps."
-MODULE = "fusee.runtime.backends.handover"
-FRAGMENT = "await self._runner.idle(grace_s)"
-INSTEAD = "pass"
-LEVEL = "cluster"
-SCENARIO = "functions_end_before_the_lead"

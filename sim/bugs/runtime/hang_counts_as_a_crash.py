@@ -1,6 +1,0 @@
-DESCRIPTION = "The successor of a hung primary counts a crash against the running steps (PG-8)."
-MODULE = "fusee.runtime.backends.roles"
-FRAGMENT = "is_explained=True"
-INSTEAD = "is_explained=False"
-LEVEL = "progress"
-SCENARIO = "hangs_back_off_and_blame_no_run"

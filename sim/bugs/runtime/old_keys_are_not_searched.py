@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica looks only at the key of the newest data (EN-21)."
-MODULE = "fusee.runtime.takeover_check"
-FRAGMENT = "        if not keys.lacked or newest"
-INSTEAD = "        if True or newest"
-LEVEL = "health"
-SCENARIO = "an_old_key_is_needed_while_runs_use_it"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary reruns steps that it finished in an earlier reign (LD-8)."
-MODULE = "fusee.runtime.backends.roles"
-FRAGMENT = "            self.forwarder.deliver()\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "finished_work_counts"

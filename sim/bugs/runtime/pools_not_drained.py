@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing engine cuts its served steps off at once (RP-15)."
-MODULE = "fusee.runtime.lifecycle"
-FRAGMENT = "pools.drain(drain_s), name"
-INSTEAD = "pools.drain(0), name"
-LEVEL = "pools_server"
-SCENARIO = "a_close_repeats_no_served_step"

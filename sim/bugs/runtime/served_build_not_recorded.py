@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary does not record in the log which build serves (DC-12)."
-MODULE = "fusee.runtime.deploy_check.replica"
-FRAGMENT = "record_served(core, {build: self._check.unreadable})"
-INSTEAD = "pass"
-LEVEL = "deploys"
-SCENARIO = "a_bad_build_waits_for_good_replicas"

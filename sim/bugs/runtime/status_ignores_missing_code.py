@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica compares its code with that of no peer (AD-22)."
-MODULE = "fusee.runtime.takeover_check"
-FRAGMENT = "any(one.code != keys.own.code for"
-INSTEAD = "all(one.code == keys.own.code for"
-LEVEL = "health"
-SCENARIO = "other_settings_and_code_are_not_healthy"

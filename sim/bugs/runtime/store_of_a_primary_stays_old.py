@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary keeps using its old store after it has installed another one (RS-20)."
-MODULE = "fusee.runtime.backends.roles"
-FRAGMENT = "        if self.roles.takes_calls:"
-INSTEAD = "        if False:"
-LEVEL = "cluster"
-SCENARIO = "a_primary_gives_way_to_its_new_store"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Sync steps start however far the node's thread lags (ST-10)."
-MODULE = "fusee.runtime.backends.roles"
-FRAGMENT = "            runner.admit_by_lag(membership.measure_lag)"
-INSTEAD = "            pass"
-LEVEL = "cluster"
-SCENARIO = "sync_steps_wait_for_a_late_node"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An input that the serving build cannot decode fails the next build too (DC-16)."
-MODULE = "fusee.engine.served_builds"
-FRAGMENT = "return () if record is None else record.unreadable"
-INSTEAD = "return ()"
-LEVEL = "deploys"
-SCENARIO = "an_unreadable_input_counts_once"

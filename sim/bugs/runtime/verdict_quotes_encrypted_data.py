@@ -1,6 +1,0 @@
-DESCRIPTION = "A fault's text is not hidden although payloads are encrypted (DC-4)."
-MODULE = "fusee.replay.deploy_check"
-FRAGMENT = "_without_data(held, source) if is_secret else held.text"
-INSTEAD = "held.text"
-LEVEL = "deploys"
-SCENARIO = "a_bad_build_serves_as_the_last"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A request to cancel stops update handlers, even if the run then completes (UP-4)."
-MODULE = "fusee.sdk.activation"
-FRAGMENT = "(is_last_chance or is_legacy)"
-INSTEAD = "True"
-LEVEL = "model"
-SCENARIO = "handlers_run_once_to_their_end"

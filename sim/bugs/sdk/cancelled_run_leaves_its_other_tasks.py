@@ -1,6 +1,0 @@
-DESCRIPTION = "A cancelled run ends with its main task, while other tasks still clean up (CT-11)."
-MODULE = "fusee.sdk.cleanup"
-FRAGMENT = "(is_shielded or work.cancelling() > 0 or loop.closes(work))"
-INSTEAD = "(is_shielded or loop.closes(work))"
-LEVEL = "model"
-SCENARIO = "begun_cleanup_ends"

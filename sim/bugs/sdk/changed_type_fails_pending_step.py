@@ -1,6 +1,0 @@
-DESCRIPTION = "A pending step fails if its recorded input no longer has its type (J-27)."
-MODULE = "fusee.sdk.op"
-FRAGMENT = "with suppress(DecodeError):  # The function's parameters may have changed."
-INSTEAD = "if True:"
-LEVEL = "deploys"
-SCENARIO = "stored_inputs_outlast_a_deploy"

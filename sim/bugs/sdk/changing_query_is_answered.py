@@ -1,7 +1,0 @@
-DESCRIPTION = "A query that has changed its run is answered (GD-5)."
-MODULE = "fusee.sdk.queries"
-FRAGMENT = "if change is Change.STATE:"
-INSTEAD = "if False:"
-LEVEL = "full"
-SCENARIO = "a_query_leaves_no_trace"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

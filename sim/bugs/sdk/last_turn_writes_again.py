@@ -1,6 +1,0 @@
-DESCRIPTION = "The replay of a run's last turn writes its items again (SW-6)."
-MODULE = "fusee.sdk.streams"
-FRAGMENT = "recorded = history.written[1]"
-INSTEAD = "recorded = None"
-LEVEL = "streams"
-SCENARIO = "a_replayed_write_appears_once"

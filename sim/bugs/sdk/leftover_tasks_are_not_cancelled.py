@@ -1,6 +1,0 @@
-DESCRIPTION = "A return cuts off the tasks that only wait, and skips their cleanup (CT-17)."
-MODULE = "fusee.sdk.activation"
-FRAGMENT = "        if self.leaves_tasks and self.format_level >= FormatLevel.LEFTOVER_TASKS:"
-INSTEAD = "        if False:"
-LEVEL = "model"
-SCENARIO = "a_return_lets_its_tasks_clean_up"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The code goes on before a new handler has got the buffered signals (SG-10)."
-MODULE = "fusee.sdk.ops.signal_handlers"
-FRAGMENT = "        if oldest is None or handler is None:\n"
-INSTEAD = "        if oldest is None or handler is None or not machine.replaying:\n"
-LEVEL = "model"
-SCENARIO = "accepted_signals_reach_the_code"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A run keeps what a refused query has changed (GD-5)."
-MODULE = "fusee.sdk.queries"
-FRAGMENT = "self.spoiled = True  # A replay undoes the change."
-INSTEAD = "pass"
-LEVEL = "full"
-SCENARIO = "a_query_leaves_no_trace"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

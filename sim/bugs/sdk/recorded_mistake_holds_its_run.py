@@ -1,7 +1,0 @@
-DESCRIPTION = "A run is held for a mistake that it has already recorded (GD-3)."
-MODULE = "fusee.sdk.new_code"
-FRAGMENT = "is_checked and run.has_new_build and run.is_open"
-INSTEAD = "run.is_open"
-LEVEL = "full"
-SCENARIO = "a_random_value_reaches_no_step"
-EQUIVALENT = "The workloads of random seeds have no such mistake."

@@ -1,6 +1,0 @@
-DESCRIPTION = "Backfills and live times share their last result (SC-12)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "self.state.backfills if lane == _BACKFILLS else self.state"
-INSTEAD = "self.state"
-LEVEL = "schedules"
-SCENARIO = "schedule_lanes_stay_apart"

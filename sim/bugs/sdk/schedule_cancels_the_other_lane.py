@@ -1,6 +1,0 @@
-DESCRIPTION = "A live time cancels the open backfills too (SC-12)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "in self._open_in(lane).items():"
-INSTEAD = "in self.state.open.items():"
-LEVEL = "schedules"
-SCENARIO = "schedule_lanes_stay_apart"

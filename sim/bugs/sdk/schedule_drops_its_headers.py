@@ -1,6 +1,0 @@
-DESCRIPTION = "A schedule starts its runs without its headers (SC-15)."
-MODULE = "fusee.sdk.schedules.operations"
-FRAGMENT = "with_child_headers(memo, definition.headers)"
-INSTEAD = "memo"
-LEVEL = "schedules"
-SCENARIO = "schedule_lanes_stay_apart"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An edited calendar begins at the time that waits for its jitter (SC-11)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "if has_level_5 or state.next_s is None"
-INSTEAD = "if state.next_s is None"
-LEVEL = "schedules"
-SCENARIO = "schedule_edits_begin_at_the_edit"

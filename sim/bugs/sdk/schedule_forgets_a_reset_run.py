@@ -1,6 +1,0 @@
-DESCRIPTION = "A schedule does not count a run that was reset as open (SC-13)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "        was_open = reopened.id in self.state.open\n"
-INSTEAD = "        if not (was_open := reopened.id in self.state.open):\n            return\n"
-LEVEL = "schedules"
-SCENARIO = "schedule_lanes_stay_apart"

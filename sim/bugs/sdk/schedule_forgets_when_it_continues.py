@@ -1,6 +1,0 @@
-DESCRIPTION = "A schedule does not pass its started times to its next run (SC-1)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "ctx.continue_as_new(scheduler.state)"
-INSTEAD = "ctx.continue_as_new(replace(scheduler.state, started=[]))"
-LEVEL = "schedules"
-SCENARIO = "schedules_fire_each_time_once"

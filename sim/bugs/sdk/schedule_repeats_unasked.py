@@ -1,6 +1,0 @@
-DESCRIPTION = "Every backfill repeats its period (SC-16)."
-MODULE = "fusee.sdk.schedules.workflow_v1"
-FRAGMENT = "if backfill.repeat:"
-INSTEAD = "if True:"
-LEVEL = "schedules"
-SCENARIO = "schedule_lanes_stay_apart"

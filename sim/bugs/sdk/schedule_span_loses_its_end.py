@@ -1,6 +1,0 @@
-DESCRIPTION = "The last time of a span does not count as started (SC-1)."
-MODULE = "fusee.sdk.schedules.started"
-FRAGMENT = "first <= at_s <= last and"
-INSTEAD = "first <= at_s < last and"
-LEVEL = "schedules"
-SCENARIO = "schedules_fire_each_time_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An ID is free for other fleets as soon as the caller of its start is gone (FL-3)."
-MODULE = "fusee.server.routing"
-FRAGMENT = "if call.is_pinning and (call.code or call.source_id) and call not in self._abandoned:"
-INSTEAD = "if False:"
-LEVEL = "fleets_server"
-SCENARIO = "an_abandoned_start_pins_its_id"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new owner is told of the active runs of all fleets in its shards (FL-4)."
-MODULE = "fusee.server.lookups"
-FRAGMENT = "set(shards), fleets.workflows_of(fleet)"
-INSTEAD = "set(shards), ALL_WORKFLOWS"
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_gets_only_its_own_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new owner is told only of the runs that the run store has (SV-13)."
-MODULE = "fusee.server.lookups"
-FRAGMENT = "if run.shard in wanted and not run.is_parked and _is_of(run, workflows):"
-INSTEAD = "if run.shard in wanted and table.index.row(run.workflow_id, run.ordinal):"
-LEVEL = "server"
-SCENARIO = "a_new_owner_sees_unstored_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The server asks the default fleet to admit the runs of all fleets (FL-4)."
-MODULE = "fusee.server.queues"
-FRAGMENT = "self._leases.index_of(workflow_id))"
-INSTEAD = "shard_of(workflow_id, table.shard_count))"
-LEVEL = "fleets_server"
-SCENARIO = "a_queue_admits_runs_in_their_fleets"

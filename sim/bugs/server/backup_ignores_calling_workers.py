@@ -1,6 +1,0 @@
-DESCRIPTION = "A backup does not report the workers that ask it for a session (PG-5)."
-MODULE = "fusee.server.coordinator"
-FRAGMENT = "self._clock.monotonic_ns() + REACHED_NS"
-INSTEAD = "0"
-LEVEL = "progress"
-SCENARIO = "an_unreached_server_hands_over"

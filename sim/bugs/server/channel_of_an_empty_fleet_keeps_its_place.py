@@ -1,6 +1,0 @@
-DESCRIPTION = "A channel to a fleet without workers keeps its place in the receiver's shard (FL-7)."
-MODULE = "fusee.worker.router"
-FRAGMENT = "if retry.fleet and type(sent) is MessagesRequest:"
-INSTEAD = "if False:"
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_without_workers_blocks_no_shard"

@@ -1,6 +1,0 @@
-DESCRIPTION = "No shard is granted to a closing worker that has an outcome (SV-21)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "self._borrowers[session.fleet.leases[shard], session] = None"
-INSTEAD = "pass"
-LEVEL = "server"
-SCENARIO = "the_last_worker_records_its_outcomes"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server without a quorum keeps its sessions (PG-4)."
-MODULE = "fusee.server.coordinator"
-FRAGMENT = "return lost_ns > self.timing.lease_ns // 2"
-INSTEAD = "return False"
-LEVEL = "progress"
-SCENARIO = "workers_leave_a_deposed_server"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An owner is told of the due runs of all fleets in its shards (FL-4)."
-MODULE = "fusee.server.reign"
-FRAGMENT = "asked, self.fleets.workflows_of(session.fleet))"
-INSTEAD = "asked, lookups.ALL_WORKFLOWS)"
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_gets_only_its_own_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A fleet that is scaled to zero loses its workflows to any that has them (FL-5)."
-MODULE = "fusee.server.fleet_moves"
-FRAGMENT = "return home is self._fleets.default and any("
-INSTEAD = "return any("
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_without_workers_keeps_its_workflows"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker that has failed its deploy check gets shards while others restart (DC-13)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "return is_early and not any(one.leases for one in takers)"
-INSTEAD = "return False"
-LEVEL = "deploys"
-SCENARIO = "a_bad_worker_waits_for_good_ones"

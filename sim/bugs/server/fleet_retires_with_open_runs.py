@@ -1,6 +1,0 @@
-DESCRIPTION = "A fleet retires although no other has the code of its open runs (FL-8)."
-MODULE = "fusee.server.fleet_changes"
-FRAGMENT = "if heir is None and name in open_runs and name != SCHEDULE_WORKFLOW:"
-INSTEAD = "if False:"
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_retires_when_nothing_needs_it"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server does not record which fleet runs each workflow (FL-1)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "        fleets.record()\n"
-INSTEAD = ""
-LEVEL = "fleets_server"
-SCENARIO = "fleets_survive_failovers"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server that leads again uses the fleets that it recorded in its last reign (FL-1)."
-MODULE = "fusee.server.fleets"
-FRAGMENT = "record_in(core.table.latest(FLEETS_ID), FleetsChanged)"
-INSTEAD = "core.hidden.latest(FLEETS_ID, FleetsChanged)"
-LEVEL = "fleets_server"
-SCENARIO = "fleets_survive_failovers"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The next owner is not told of the steps that still run (SV-20)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "self.stragglers.of_shards(leases)"
-INSTEAD = "[]"
-LEVEL = "server"
-SCENARIO = "a_move_interrupts_no_step"

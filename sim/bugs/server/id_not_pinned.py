@@ -1,6 +1,0 @@
-DESCRIPTION = "Calls for an ID without a run go to two fleets at a time (FL-3)."
-MODULE = "fusee.server.routing"
-FRAGMENT = "            self._pins.add(call, owner.fleet)"
-INSTEAD = "            pass"
-LEVEL = "fleets_server"
-SCENARIO = "two_fleets_race_for_an_id"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A holder that has echoed the welcome late keeps the shards that it reclaims (PG-11)."
-MODULE = "fusee.server.slow_workers"
-FRAGMENT = "self._leases.rest(session, until_ns)"
-INSTEAD = "pass"
-LEVEL = "progress"
-SCENARIO = "a_slow_holder_gets_no_calls_after_a_failover"

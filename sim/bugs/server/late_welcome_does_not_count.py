@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary ignores how long a worker took to echo the welcome (PG-10)."
-MODULE = "fusee.server.slow_workers"
-FRAGMENT = "self._late[session] = session.stamp, False"
-INSTEAD = "pass"
-LEVEL = "progress"
-SCENARIO = "a_slow_worker_is_found_soon_after_a_failover"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A restarted server counts its leases from 1 again (SV-1)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "self._last_number = recorded.last_number"
-INSTEAD = "self._last_number = 0"
-LEVEL = "server"
-SCENARIO = "leases_outlive_a_restart"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The stragglers of a lost worker never end (SV-20)."
-MODULE = "fusee.server.stragglers"
-FRAGMENT = "if session.is_ended and now_ns"
-INSTEAD = "if False and now_ns"
-LEVEL = "server"
-SCENARIO = "a_lost_straggler_runs_again"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An echo that is nearly overdue makes the server forget an overdue one (PG-10)."
-MODULE = "fusee.server.slow_workers"
-FRAGMENT = "<= PROMPT_LEASES"
-INSTEAD = "<= OVERDUE_LEASES"
-LEVEL = "progress"
-SCENARIO = "a_slow_worker_is_found_soon_after_a_failover"

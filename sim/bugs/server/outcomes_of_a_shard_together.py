@@ -1,6 +1,0 @@
-DESCRIPTION = "The outcomes of one shard go to one fleet, although their runs belong to two (FL-6)."
-MODULE = "fusee.worker.router"
-FRAGMENT = "if core.fleets is not None and len(parts := _by_id(request)) > 1:"
-INSTEAD = "if not (parts := [request]):"
-LEVEL = "fleets_server"
-SCENARIO = "a_move_repeats_no_step"

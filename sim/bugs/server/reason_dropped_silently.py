@@ -1,6 +1,0 @@
-DESCRIPTION = "A client drops the reason of a request, and logs no warning (SV-17)."
-MODULE = "fusee.worker.router"
-FRAGMENT = "if keyless != request:"
-INSTEAD = "if False:"
-LEVEL = "model_server"
-SCENARIO = "a_client_drops_a_reason_with_a_warning"

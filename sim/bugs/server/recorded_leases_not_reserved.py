@@ -1,6 +1,0 @@
-DESCRIPTION = "A restarted server does not wait for the holders of the recorded leases (SV-7)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "ShardLease(row.number, holder, None, self.inherited_until_ns)"
-INSTEAD = "ShardLease(row.number, holder, None, 0)"
-LEVEL = "server"
-SCENARIO = "leases_outlive_a_restart"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The server waits for an operator's move, and never plans it (FL-8)."
-MODULE = "fusee.server.fleet_moves"
-FRAGMENT = "        moves.update(self.requested)\n"
-INSTEAD = ""
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_retires_when_nothing_needs_it"

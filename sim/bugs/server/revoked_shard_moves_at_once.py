@@ -1,6 +1,0 @@
-DESCRIPTION = "A revoked shard is granted again before its owner has released it (SV-2, SV-6)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "lease.number, timing.grace_ns // 1_000_000))\n"
-INSTEAD = FRAGMENT + "        self._free(lease)\n"
-LEVEL = "server"
-SCENARIO = "a_planned_move_lets_steps_finish"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server does not record in the log which builds serve (DC-12)."
-MODULE = "fusee.server.deploy_checks"
-FRAGMENT = "self._record(fleet, _builds_of(owners))"
-INSTEAD = "pass"
-LEVEL = "deploys"
-SCENARIO = "a_bad_worker_waits_for_good_ones"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server controls a run while its lost worker may still start steps (SV-17)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "is_free = self._is_recorded and not self.shards[shard].holder"
-INSTEAD = "is_free = self._is_recorded"
-LEVEL = "model_server"
-SCENARIO = "a_server_controls_runs_without_workers"

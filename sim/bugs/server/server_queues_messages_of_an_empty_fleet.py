@@ -1,6 +1,0 @@
-DESCRIPTION = "The server keeps a message for a fleet without workers in its queue (FL-7)."
-MODULE = "fusee.server.routing"
-FRAGMENT = "            if self._must_return(call):"
-INSTEAD = "            if False:"
-LEVEL = "fleets_server"
-SCENARIO = "a_fleet_without_workers_blocks_no_shard"

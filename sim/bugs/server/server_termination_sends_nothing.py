@@ -1,6 +1,0 @@
-DESCRIPTION = "A run that the server has terminated sends its parent no result (SV-17, OB-4)."
-MODULE = "fusee.server.control"
-FRAGMENT = "CLOSES | OUTBOX if receivers else CLOSES"
-INSTEAD = "CLOSES"
-LEVEL = "model_server"
-SCENARIO = "a_server_controls_runs_without_workers"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A build that serves any fleet needs no deploy check in the others (FL-10)."
-MODULE = "fusee.server.deploy_checks"
-FRAGMENT = "verdict.build in self._serving_builds(session.fleet)"
-INSTEAD = "any(verdict.build in self._serving_builds(one) for one in self._fleets)"
-LEVEL = "fleets_server"
-SCENARIO = "a_build_is_checked_in_each_fleet"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The shards of a remote worker move as soon as its connection ends (SV-3)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "until_ns = 0 if has_stopped else session.heartbeat_ns + self._timing.lapse_ns"
-INSTEAD = "until_ns = 0"
-LEVEL = "server"
-SCENARIO = "a_broken_connection_keeps_its_lease"

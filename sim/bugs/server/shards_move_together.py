@@ -1,6 +1,0 @@
-DESCRIPTION = "The next shard is revoked before the last one has moved (SV-6)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "if is_settled and (moved :="
-INSTEAD = "if (moved :="
-LEVEL = "server"
-SCENARIO = "a_planned_move_lets_steps_finish"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A slow worker keeps its shards as long as it sends heartbeats (PG-10)."
-MODULE = "fusee.server.slow_workers"
-FRAGMENT = "stamp, session in late"
-INSTEAD = "stamp, False"
-LEVEL = "progress"
-SCENARIO = "a_slow_worker_gives_up_its_shards"

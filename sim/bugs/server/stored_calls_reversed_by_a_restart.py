@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary sends the stored calls of an ID newest first (SQ-2)."
-MODULE = "fusee.server.stored_calls"
-FRAGMENT = "line.calls.appendleft(_entry_of(number, call))"
-INSTEAD = "line.calls.append(_entry_of(number, call))"
-LEVEL = "server"
-SCENARIO = "stored_calls_take_effect_in_order"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A server sends the stored starts of one key to their owners all at once (SQ-7)."
-MODULE = "fusee.server.stored_calls"
-FRAGMENT = "self._lanes.must_wait(line.calls[0][0])"
-INSTEAD = "False"
-LEVEL = "server"
-SCENARIO = "stored_starts_keep_their_order"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The next fleet of a workflow is not told of its steps that still run (FL-5)."
-MODULE = "fusee.server.leases"
-FRAGMENT = "if self.holder_for(one.workflow_id) is session]"
-INSTEAD = "if False]"
-LEVEL = "fleets_server"
-SCENARIO = "a_move_repeats_no_step"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker's deploy check includes the runs of other fleets (FL-10)."
-MODULE = "fusee.server.deploy_checks"
-FRAGMENT = "held, asked.only, is_own)"
-INSTEAD = "held, asked.only)"
-LEVEL = "fleets_server"
-SCENARIO = "a_check_ignores_other_fleets"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker gets shards although it has not passed its deploy check (DC-10)."
-MODULE = "fusee.server.session"
-FRAGMENT = "if all(one.is_leaving for one in passed) else"
-INSTEAD = "if True else"
-LEVEL = "deploys"
-SCENARIO = "a_bad_worker_gets_no_shard"

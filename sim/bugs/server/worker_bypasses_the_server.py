@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker of a fleet executes the calls for its own shards without the server (FL-3)."
-MODULE = "fusee.worker.router"
-FRAGMENT = "        if core.fleets is None:\n            return True"
-INSTEAD = "        if core.shards is not None:\n            return True"
-LEVEL = "fleets_server"
-SCENARIO = "two_fleets_race_for_an_id"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The owner of an ID starts a workflow that another fleet runs (FL-2)."
-MODULE = "fusee.engine.commands.start"
-FRAGMENT = "        _check_fleet(core, core.fleets, workflow_id, started)"
-INSTEAD = "        pass"
-LEVEL = "fleets_server"
-SCENARIO = "an_id_has_one_fleet"

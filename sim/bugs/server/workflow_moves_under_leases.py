@@ -1,6 +1,0 @@
-DESCRIPTION = "A workflow with open runs moves while its fleet still has leases (FL-5)."
-MODULE = "fusee.server.fleet_moves"
-FRAGMENT = "if is_paused or self._is_unused(workflow, in_use):"
-INSTEAD = "if True:"
-LEVEL = "fleets_server"
-SCENARIO = "a_move_repeats_no_step"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A drained replica goes on taking steps (RP-20)."
-MODULE = "fusee.step_worker.served"
-FRAGMENT = "return is_drained is None or not is_drained()"
-INSTEAD = "return True"
-LEVEL = "pools_cluster"
-SCENARIO = "a_drained_replica_takes_no_steps"

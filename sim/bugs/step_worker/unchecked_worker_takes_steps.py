@@ -1,6 +1,0 @@
-DESCRIPTION = "A process does not tell the broker that it has not passed its deploy check (RP-20)."
-MODULE = "fusee.step_worker.served"
-FRAGMENT = "is_unchecked = self._engine.is_unchecked()"
-INSTEAD = "is_unchecked = False"
-LEVEL = "pools_server"
-SCENARIO = "a_bad_worker_serves_a_pool_only_as_the_last"

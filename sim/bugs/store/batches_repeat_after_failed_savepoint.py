@@ -1,6 +1,0 @@
-DESCRIPTION = "The retry of a failed savepoint applies its batches again (RS-35)."
-MODULE = "fusee.store.applier"
-FRAGMENT = "        if batches:  # An earlier"
-INSTEAD = "        if False:  # An earlier"
-LEVEL = "files"
-SCENARIO = "a_failed_savepoint_repeats_no_batch"

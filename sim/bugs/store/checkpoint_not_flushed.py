@@ -1,6 +1,0 @@
-DESCRIPTION = "A store reports a checkpoint to the group before flushing it (RS-5)."
-MODULE = "fusee.store.applier"
-FRAGMENT = "        is_savepoint = is_savepoint or is_mark\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "checkpoints_outlive_a_power_cut"

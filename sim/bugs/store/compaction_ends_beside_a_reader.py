@@ -1,6 +1,0 @@
-DESCRIPTION = "A compaction reports its end while a reader keeps the old pages (RS-53)."
-MODULE = "fusee.store.database"
-FRAGMENT = "return not is_busy"
-INSTEAD = "return True"
-LEVEL = "files"
-SCENARIO = "a_compaction_is_whole_after_every_write"

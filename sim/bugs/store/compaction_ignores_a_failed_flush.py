@@ -1,6 +1,0 @@
-DESCRIPTION = "A store goes on after the flush of a compaction has failed (RS-51)."
-MODULE = "fusee.store.compaction"
-FRAGMENT = "raise _StoreUnwritable(error) from error"
-INSTEAD = "pass"
-LEVEL = "files"
-SCENARIO = "a_failed_compaction_loses_nothing"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The store ignores a failed flush after a partial copy of its WAL (RS-37)."
-MODULE = "fusee.store.database"
-FRAGMENT = "if self.copied_frames and is_flush_failure(error):"
-INSTEAD = "if False:"
-LEVEL = "files"
-SCENARIO = "a_partial_copy_outlives_a_failed_flush"

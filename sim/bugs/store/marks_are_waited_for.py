@@ -1,6 +1,0 @@
-DESCRIPTION = "A checkpoint that another replica needs is made only at the next mark, which may never come (C-14)."
-MODULE = "fusee.store.applier"
-FRAGMENT = "MARK_S = 5.0"
-INSTEAD = "MARK_S = 5e8"
-LEVEL = "cluster"
-SCENARIO = "a_checkpoint_needs_no_quorum"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A look-up uses a prefetched journal although its run has changed since (BG-5)."
-MODULE = "fusee.store.reader"
-FRAGMENT = " and self.row(*key) == row:"
-INSTEAD = ":"
-LEVEL = "full"
-SCENARIO = "calls_wait_for_a_long_journal"

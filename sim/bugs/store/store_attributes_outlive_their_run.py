@@ -1,6 +1,0 @@
-DESCRIPTION = "A list finds an old run by its search attributes after its row is deleted."
-MODULE = "fusee.store.search.attribute_index"
-FRAGMENT = "DELETE FROM attributes WHERE number = old.number;"
-INSTEAD = "SELECT 1;"
-LEVEL = "store"
-SCENARIO = "nothing_is_left_of_deleted_runs"

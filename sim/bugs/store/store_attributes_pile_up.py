@@ -1,6 +1,0 @@
-DESCRIPTION = "A list still finds a run by search attributes that the run has removed."
-MODULE = "fusee.store.search.attribute_index"
-FRAGMENT = "        connection.execute(_DELETE, (rows,))"
-INSTEAD = "        pass"
-LEVEL = "store"
-SCENARIO = "runs_are_found_by_what_they_last_said"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An opening rewrites the WAL only if the store was marked as damaged (RS-29)."
-MODULE = "fusee.store.validation"
-FRAGMENT = "place.renew_wal()"
-INSTEAD = "place.is_marked_damaged and place.renew_wal()"
-LEVEL = "files"
-SCENARIO = "no_savepoint_stands_on_what_a_flush_has_lost"

@@ -1,6 +1,0 @@
-DESCRIPTION = "After a failed flush, a close copies the WAL into the database file (RS-29)."
-MODULE = "fusee.store.location"
-FRAGMENT = "if self.is_marked_damaged and not self.is_empty:"
-INSTEAD = "if False:"
-LEVEL = "files"
-SCENARIO = "a_close_copies_nothing_that_a_flush_has_lost"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The store compresses chunks before the upgrade is finalized (RS-40)."
-MODULE = "fusee.store.compression"
-FRAGMENT = "level_of(row, turns) >= FormatLevel.COMPRESSED_CHUNKS"
-INSTEAD = "True"
-LEVEL = "store"
-SCENARIO = "chunks_are_compressed_after_finalizing"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Runs are deleted an hour before their retention ends."
-MODULE = "fusee.store.database"
-FRAGMENT = "self.connection, until_us,"
-INSTEAD = "self.connection, until_us + 3_600_000_000,"
-LEVEL = "store"
-SCENARIO = "nothing_is_left_of_deleted_runs"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An old run is deleted before the run that continues it has its unread signals."
-MODULE = "fusee.store.rows"
-FRAGMENT = "next.inherits = 1"
-INSTEAD = "next.inherits = 2"
-LEVEL = "store"
-SCENARIO = "what_is_left_to_the_next_run_is_kept"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A dismissal changes the checksum of a stored row, but not its attributes (RS-50)."
-MODULE = "fusee.engine.projection.fold"
-FRAGMENT = "change.is_described or is_described"
-INSTEAD = "change.is_described"
-LEVEL = "store"
-SCENARIO = "a_dismissal_stays_with_its_run"

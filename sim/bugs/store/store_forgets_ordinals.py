@@ -1,6 +1,0 @@
-DESCRIPTION = "Deleting the last run of an ID also deletes its ordinal, so old keys are reused."
-MODULE = "fusee.store.database"
-FRAGMENT = "        if left:"
-INSTEAD = "        if not left:"
-LEVEL = "store"
-SCENARIO = "nothing_is_left_of_deleted_runs"

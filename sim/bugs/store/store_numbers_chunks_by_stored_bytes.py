@@ -1,6 +1,0 @@
-DESCRIPTION = "The start of a chunk counts the compressed bytes before it (RS-41)."
-MODULE = "fusee.store.compression"
-FRAGMENT = "yield change.start + done, data"
-INSTEAD = "yield change.start + done // CHUNK_BYTES_MAX * len(data), data"
-LEVEL = "store"
-SCENARIO = "chunks_are_compressed_after_finalizing"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Reads continue after a failed flush, which may have lost rows (RS-30)."
-MODULE = "fusee.store.reader"
-FRAGMENT = "if self.has_flush_failed:\n"
-INSTEAD = "if False:\n"
-LEVEL = "files"
-SCENARIO = "nothing_is_read_behind_a_failed_flush"

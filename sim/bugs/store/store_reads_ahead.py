@@ -1,6 +1,0 @@
-DESCRIPTION = "The store applies batches from the log that the run table has not seen yet."
-MODULE = "fusee.store.applier"
-FRAGMENT = "if batch.op <= self._fed_op"
-INSTEAD = "if batch.op"
-LEVEL = "store"
-SCENARIO = "a_store_is_not_ahead_of_its_engine"

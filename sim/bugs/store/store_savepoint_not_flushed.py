@@ -1,6 +1,0 @@
-DESCRIPTION = "The log is trimmed to a savepoint that is only in the page cache."
-MODULE = "fusee.store.database"
-FRAGMENT = "'FULL' if is_savepoint else 'NORMAL'"
-INSTEAD = "'NORMAL'"
-LEVEL = "store"
-SCENARIO = "a_store_keeps_trimmed_batches"

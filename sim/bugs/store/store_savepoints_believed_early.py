@@ -1,6 +1,0 @@
-DESCRIPTION = "Every transaction is reported to the log as if it had been flushed (RS-5)."
-MODULE = "fusee.store.applier"
-FRAGMENT = "        if done.is_savepoint:"
-INSTEAD = "        if done.batches:"
-LEVEL = "store"
-SCENARIO = "a_log_keeps_what_was_not_flushed"

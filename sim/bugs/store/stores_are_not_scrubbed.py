@@ -1,6 +1,0 @@
-DESCRIPTION = "Corruption in a run store is found only when the affected run is requested (RS-22)."
-MODULE = "fusee.store.scrubber"
-FRAGMENT = "        if self._is_over or now_ns < self._due_ns:\n"
-INSTEAD = "        if now_ns >= 0:\n"
-LEVEL = "cluster"
-SCENARIO = "damaged_stores_are_replaced"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A run counts as active if its last turn calls a step, whatever came before (RS-33)."
-MODULE = "fusee.engine.projection.summary"
-FRAGMENT = "        return all(map(_check_tags, map(_records_of, groups)))"
-INSTEAD = "        return True"
-LEVEL = "model"
-SCENARIO = "lists_show_a_retry_beside_other_steps"

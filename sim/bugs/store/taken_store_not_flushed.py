@@ -1,6 +1,0 @@
-DESCRIPTION = "A store that was made of chunks is put in force before it is flushed (C-13)."
-MODULE = "fusee.store.checkpoint.export"
-FRAGMENT = "        database.apply((), is_savepoint=True)\n"
-INSTEAD = "        database.apply(())\n"
-LEVEL = "cluster"
-SCENARIO = "checkpoints_outlive_a_power_cut"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A savepoint relies on the write-back instead of SQLite's flush (RS-35)."
-MODULE = "fusee.store.write_back"
-FRAGMENT = "database.apply((), is_savepoint=True)"
-INSTEAD = "database.apply(())"
-LEVEL = "files"
-SCENARIO = "a_store_is_whole_after_every_write"

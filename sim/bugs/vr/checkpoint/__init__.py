@@ -1,1 +1,0 @@
-"""Bugs of `fusee.vr.checkpoint`."""

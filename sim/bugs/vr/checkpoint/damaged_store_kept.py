@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica continues with a damaged or missing run store (C-17)."
-MODULE = "fusee.vr.checkpoint.dispatch"
-FRAGMENT = "            state.checkpoints.damaged_store_op = outcome.store_op\n"
-INSTEAD = "            pass\n"
-LEVEL = "cluster"
-SCENARIO = "damaged_stores_are_replaced"

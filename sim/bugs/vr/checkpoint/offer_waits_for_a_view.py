@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica does not offer its new checkpoint until the view change has ended (C-14)."
-MODULE = "fusee.vr.checkpoint.serve"
-FRAGMENT = "    if is_new and not state.is_normal:\n"
-INSTEAD = "    if False:\n"
-LEVEL = "cluster"
-SCENARIO = "a_checkpoint_needs_no_view"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A checkpoint is taken while the write of its batch is in flight (C-5)."
-MODULE = "fusee.vr.checkpoint.install"
-FRAGMENT = "checkpoint.op >= state.tail.first_in_memory()"
-INSTEAD = "False"
-LEVEL = "protocol"
-SCENARIO = "a_checkpoint_waits_for_its_batch"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A checkpoint whose batch lies in a gap is not used until the gap is filled (H-9)."
-MODULE = "fusee.vr.checkpoint.install"
-FRAGMENT = "    state.tail.name(checkpoint.at)"
-INSTEAD = "    pass"
-LEVEL = "group"
-SCENARIO = "a_checkpoint_names_its_batch_in_a_gap"

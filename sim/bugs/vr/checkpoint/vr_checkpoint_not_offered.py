@@ -1,7 +1,0 @@
-DESCRIPTION = "A request for trimmed batches gets no reply (N-9)."
-MODULE = "fusee.vr.checkpoint.serve"
-FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
-INSTEAD = "    if asked.after is None and min(ops) <= state.checkpoints.own.op:\n"
-LEVEL = "protocol"
-SCENARIO = "a_lagging_member_gets_a_checkpoint"
-FAILURE = "A member is behind all remaining logs, and no member sends it a checkpoint."

@@ -1,6 +1,0 @@
-DESCRIPTION = "Run stores are not compared (C-1)."
-MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
-FRAGMENT = "named.count(one),"
-INSTEAD = "sum(other.hash == one.hash for other in named),"
-LEVEL = "protocol"
-SCENARIO = "different_stores_stop_the_group"

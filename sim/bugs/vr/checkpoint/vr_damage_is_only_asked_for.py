@@ -1,7 +1,0 @@
-DESCRIPTION = "A batch that no log has is requested, but no checkpoint is offered for it (C-4)."
-MODULE = "fusee.vr.checkpoint.serve"
-FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
-INSTEAD = "    if asked.after is not None and min(ops) <= state.checkpoints.own.op:\n"
-LEVEL = "protocol"
-SCENARIO = "a_checkpoint_repairs_a_log"
-FAILURE = "A batch is in one log and in two checkpoints, and none of them can serve it."

@@ -1,7 +1,0 @@
-DESCRIPTION = "A checkpoint is installed although the replica's own log is ahead of it (C-7)."
-MODULE = "fusee.vr.checkpoint.install"
-FRAGMENT = "    if known.fetch.checkpoint.op <= state.whole_op and not is_needed:\n"
-INSTEAD = "    if known.fetch.checkpoint.op <= 0:\n"
-LEVEL = "protocol"
-SCENARIO = "late_offers_change_nothing"
-FAILURE = "A checkpoint arrives late, and a longer log is truncated to it."

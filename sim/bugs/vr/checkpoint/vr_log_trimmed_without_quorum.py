@@ -1,7 +1,0 @@
-DESCRIPTION = "The log is trimmed as soon as this one member has a checkpoint (C-4)."
-MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
-FRAGMENT = "    floor_op = max(known.floor_op, min(before.op, known.settled_op))\n"
-INSTEAD = "    floor_op = max(known.floor_op, before.op)\n"
-LEVEL = "protocol"
-SCENARIO = "logs_outlive_unshared_checkpoints"
-FAILURE = "The primary makes a checkpoint and trims the log. The checkpoint is corrupted, and no other member has one."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A checkpoint that is no longer served is abandoned only for a later one (N-9)."
-MODULE = "fusee.vr.checkpoint.fetch"
-FRAGMENT = "    return is_of_use and not"
-INSTEAD = "    return False and not"
-LEVEL = "protocol"
-SCENARIO = "an_older_checkpoint_will_do"

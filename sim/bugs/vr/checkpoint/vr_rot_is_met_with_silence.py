@@ -1,6 +1,0 @@
-DESCRIPTION = "No checkpoint is offered for a corrupt batch that precedes it (N-9)."
-MODULE = "fusee.vr.checkpoint.serve"
-FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
-INSTEAD = "    if min(ops) <= state.checkpoints.floor_op:\n"
-LEVEL = "protocol"
-SCENARIO = "a_checkpoint_stands_for_what_has_rotted"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A store waits forever for a corrupt batch that no log has any more (H-5)."
-MODULE = "fusee.vr.checkpoint.install"
-FRAGMENT = " or is_gone(state, known.fetch.checkpoint.op)\n"
-INSTEAD = "\n"
-LEVEL = "protocol"
-SCENARIO = "unrepairable_batches_replace_a_store"

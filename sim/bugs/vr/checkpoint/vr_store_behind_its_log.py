@@ -1,6 +1,0 @@
-DESCRIPTION = "A store replaces a corrupt one although the log has been trimmed past it (C-17)."
-MODULE = "fusee.vr.checkpoint.install"
-FRAGMENT = "known.fetch.checkpoint.op < known.floor_op:"
-INSTEAD = "False:"
-LEVEL = "protocol"
-SCENARIO = "no_store_comes_that_the_log_has_left_behind"

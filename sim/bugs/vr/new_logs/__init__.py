@@ -1,1 +1,0 @@
-"""Bugs of the choice and the installation of a new view's log in `fusee.vr`."""

@@ -1,6 +1,0 @@
-DESCRIPTION = "A group of one waits for acks of its own log, which never come (N-2)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    decide(state)  # In a group of one, no ack will arrive to trigger the commit.\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "one_member_becomes_three"

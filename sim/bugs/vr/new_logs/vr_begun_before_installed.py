@@ -1,6 +1,0 @@
-DESCRIPTION = "Any superblock write starts the view, even if its log is not installed yet."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "or not job.is_installed"
-INSTEAD = "or False"
-LEVEL = "protocol"
-SCENARIO = "a_log_begins_at_a_checkpoint_once"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Staging a log after the commit position forgets a damaged batch before it."
-MODULE = "fusee.vr.log_stage"
-FRAGMENT = "min(state.commit_op, damaged, "
-INSTEAD = "min(state.commit_op, "
-LEVEL = "protocol"
-SCENARIO = "damage_is_staged_again"

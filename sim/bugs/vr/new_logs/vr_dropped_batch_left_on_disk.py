@@ -1,6 +1,0 @@
-DESCRIPTION = "A log that the new view only shortens is truncated in memory, but not on disk (I-1)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    if not job.links and job.base.op == state.head_op and not job.is_far:\n"
-INSTEAD = "    if not job.links and not job.is_far:\n"
-LEVEL = "protocol"
-SCENARIO = "dropped_batches_do_not_come_back"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A table that a new view has dropped is remembered (M-9)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    epoch_end.rescan_tail(state)\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "dropped_tables_are_forgotten"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member that waits for a view to start accepts the log of an earlier view (V-10)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:\n"
-INSTEAD = "    if state.status is not ReplicaStatus.VIEW_CHANGE:\n"
-LEVEL = "protocol"
-SCENARIO = "a_view_begins_with_its_own_log"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Checkpoints are counted only when a member reports or makes one (C-4)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    quorum_checkpoints.count_reports(state)  # Nor will a checkpoint report.\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "one_member_settles_its_checkpoint"

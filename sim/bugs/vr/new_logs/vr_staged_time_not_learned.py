@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary with a staged log continues from the time of its older log."
-MODULE = "fusee.vr.log_stage"
-FRAGMENT = "        state.head_ts_us = max(state.head_ts_us, batches[-1].ts_us)\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "group_time_never_goes_back"

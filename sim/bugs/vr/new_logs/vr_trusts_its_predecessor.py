@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary assumes that all members know its predecessor's longer timeout (N-13)."
-MODULE = "fusee.vr.log_install"
-FRAGMENT = "    state.barrier_op = state.head_op\n"
-INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"
-LEVEL = "protocol"
-SCENARIO = "patience_is_not_inherited"

@@ -1,1 +1,0 @@
-"""Bugs of normal operation in `fusee.vr`."""

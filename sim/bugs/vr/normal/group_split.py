@@ -1,6 +1,0 @@
-DESCRIPTION = "A batch is cut at its size limit, even between two record groups of one ticket."
-MODULE = "fusee.vr.tickets"
-FRAGMENT = "                return start, size"
-INSTEAD = "                return index, size + ticket_size - len(group)"
-LEVEL = "full"
-SCENARIO = "a_replacement_is_whole"

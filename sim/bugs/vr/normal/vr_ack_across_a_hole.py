@@ -1,6 +1,0 @@
-DESCRIPTION = "A member acknowledges beyond a batch that it cannot read (H-2)."
-MODULE = "fusee.vr.log_write"
-FRAGMENT = "OpNumber(state.tail.first_not_durable(before_op) - 1)"
-INSTEAD = "OpNumber(state.tail.first_in_memory() - 1)"
-LEVEL = "protocol"
-SCENARIO = "acks_end_before_a_hole"

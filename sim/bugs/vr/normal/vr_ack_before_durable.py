@@ -1,6 +1,0 @@
-DESCRIPTION = "A backup acknowledges what it holds in memory only (G-3)."
-MODULE = "fusee.vr.backup"
-FRAGMENT = "durable=state.tail.id_at(durable_op),"
-INSTEAD = "durable=state.tail.head,"
-LEVEL = "protocol"
-SCENARIO = "acks_are_durable"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Batches are ordered after the one that ends the epoch (M-2)."
-MODULE = "fusee.vr.normal"
-FRAGMENT = "        and state.ending is None\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "an_epoch_ends_with_its_last_batch"

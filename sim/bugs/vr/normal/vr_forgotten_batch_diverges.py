@@ -1,6 +1,0 @@
-DESCRIPTION = "A duplicate of a batch that has left memory is treated as a different batch (N-5)."
-MODULE = "fusee.vr.backup"
-FRAGMENT = "        if mine is not None and mine != batch.hash:\n"
-INSTEAD = "        if mine != batch.hash:\n"
-LEVEL = "protocol"
-SCENARIO = "late_copies_change_nothing"

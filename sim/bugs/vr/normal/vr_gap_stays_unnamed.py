@@ -1,6 +1,0 @@
-DESCRIPTION = "A repaired batch does not identify its predecessor in the gap (H-9)."
-MODULE = "fusee.vr.tail"
-FRAGMENT = "        self.name(BatchId(batch.op - 1, batch.prev))\n"
-INSTEAD = ""
-LEVEL = "group"
-SCENARIO = "gaps_in_different_places_are_filled"

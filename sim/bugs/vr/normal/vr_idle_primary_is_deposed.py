@@ -1,6 +1,0 @@
-DESCRIPTION = "Only batches count as a sign of life from the primary, not heartbeats (N-11)."
-MODULE = "fusee.vr.backup"
-FRAGMENT = "    state.heard_ns[state.primary] = now_ns\n    state.told_op = "
-INSTEAD = "    state.told_op = "
-LEVEL = "protocol"
-SCENARIO = "idle_groups_keep_their_view"

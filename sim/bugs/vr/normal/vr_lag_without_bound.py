@@ -1,7 +1,0 @@
-DESCRIPTION = "A primary keeps ordering batches, however far its own disk lags (N-8)."
-MODULE = "fusee.vr.normal"
-FRAGMENT = "        and state.head_op - state.durable[state.slot] < state.limits.lag_batches\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "a_hung_disk_stops_its_primary"
-FAILURE = "The primary's disk hangs for an hour while the group continues."

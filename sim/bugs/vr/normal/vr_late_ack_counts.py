@@ -1,6 +1,0 @@
-DESCRIPTION = "An ack of an earlier view that comes late counts in the present one (V-8)."
-MODULE = "fusee.vr.normal"
-FRAGMENT = "    if message.view != state.view or not (state.is_normal and state.is_primary):\n"
-INSTEAD = "    if not (state.is_normal and state.is_primary):\n"
-LEVEL = "protocol"
-SCENARIO = "late_acks_are_void"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A learner's acks count towards the quorum (M-8)."
-MODULE = "fusee.vr.normal"
-FRAGMENT = "    if slot < state.member_count and durable.op >"
-INSTEAD = "    if durable.op >"
-LEVEL = "protocol"
-SCENARIO = "learners_count_for_nothing"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Committed batches leave memory only because of their size, never their number (J15)."
-MODULE = "fusee.vr.commit"
-FRAGMENT = "kept_batches=kept_batches"
-INSTEAD = "kept_batches=op"
-LEVEL = "protocol"
-SCENARIO = "far_logs_are_staged"

@@ -1,6 +1,0 @@
-DESCRIPTION = "An ack of an op counts, whichever batch the member holds there (B-3)."
-MODULE = "fusee.vr.normal"
-FRAGMENT = "    if durable.op > state.head_op or (mine is not None and mine != durable.hash):\n"
-INSTEAD = "    if durable.op > state.head_op:\n"
-LEVEL = "protocol"
-SCENARIO = "a_fork_stops_its_primary"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Backups are not told what the run stores of a quorum hold (C-18)."
-MODULE = "fusee.vr.commit"
-FRAGMENT = "        agreed=state.checkpoints.agreed,\n"
-INSTEAD = "\n"
-LEVEL = "protocol"
-SCENARIO = "an_outvoted_store_is_replaced"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A batch is committed only once the primary's own disk has it too (N-2)."
-MODULE = "fusee.vr.commit"
-FRAGMENT = "    decided = quorum_op(state.durable.values(), state.quorum)"
-INSTEAD = "    decided = min(quorum_op(state.durable.values(), state.quorum), state.durable_op)"
-LEVEL = "protocol"
-SCENARIO = "a_slow_disk_delays_no_commit"

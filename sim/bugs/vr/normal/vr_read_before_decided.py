@@ -1,6 +1,0 @@
-DESCRIPTION = "A read is answered before the batches that it depends on are committed (Q-1)."
-MODULE = "fusee.vr.reads"
-FRAGMENT = "        if read.asked_ns <= followed_ns and read.head_op <= state.commit_op:"
-INSTEAD = "        if read.asked_ns <= followed_ns:"
-LEVEL = "protocol"
-SCENARIO = "reads_wait_for_what_is_ordered"

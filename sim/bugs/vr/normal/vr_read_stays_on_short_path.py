@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary stays on the short path while a read waits for a commit (N-16)."
-MODULE = "fusee.vr.steady_state"
-FRAGMENT = "        and not state.reads\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "the_short_path_skips_no_work"

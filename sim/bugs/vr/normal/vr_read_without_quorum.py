@@ -1,7 +1,0 @@
-DESCRIPTION = "A primary answers reads without confirming with a quorum (Q-1)."
-MODULE = "fusee.vr.reads"
-FRAGMENT = "    followed_ns = quorum_ns(state)"
-INSTEAD = "    followed_ns = now_ns"
-LEVEL = "protocol"
-SCENARIO = "a_deposed_primary_answers_nothing"
-FAILURE = "A primary checks that it is primary, stalls for seconds, and answers a read after it has been replaced."

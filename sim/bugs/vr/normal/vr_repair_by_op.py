@@ -1,7 +1,0 @@
-DESCRIPTION = "A damaged batch is replaced by any body of its op (H-4)."
-MODULE = "fusee.vr.log_write"
-FRAGMENT = " and entry.hash == batch.hash and entry.place is BodyState.DAMAGED:"
-INSTEAD = " and entry.place is BodyState.DAMAGED:"
-LEVEL = "protocol"
-SCENARIO = "repairs_are_known_by_identity"
-FAILURE = "A member requests a damaged batch and gets an older batch with the same op."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica submits the next write before the last one has ended (N-10)."
-MODULE = "fusee.vr.log_write"
-FRAGMENT = "    if state.writing is not None or not state.is_normal:\n"
-INSTEAD = "    if not state.is_normal:\n"
-LEVEL = "protocol"
-SCENARIO = "one_write_is_in_flight"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A backup stays on the short path with the end of its epoch in its log (N-16)."
-MODULE = "fusee.vr.reconfig.epoch_end"
-FRAGMENT = "        state.is_steady = False  # A commit may now begin the next epoch.\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "the_short_path_skips_no_work"

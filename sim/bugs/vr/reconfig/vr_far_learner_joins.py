@@ -1,6 +1,0 @@
-DESCRIPTION = "A learner becomes a member before it has the log (M-1)."
-MODULE = "fusee.vr.reconfig.learners"
-FRAGMENT = "    return all(\n"
-INSTEAD = "    return True or all(\n"
-LEVEL = "protocol"
-SCENARIO = "learners_are_near_first"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member that keeps requesting batches never requests a later member table (M-5)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "not isinstance(message, Prepare) or may_ask(state, now_ns)"
-INSTEAD = "may_ask(state, now_ns)"
-LEVEL = "cluster"
-SCENARIO = "a_learner_follows_into_the_next_epoch"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A change of members takes the group back to the first level (K-4)."
-MODULE = "fusee.vr.reconfig.learners"
-FRAGMENT = "max(level, state.table.format_level)"
-INSTEAD = "max(level, 1)"
-LEVEL = "protocol"
-SCENARIO = "a_level_is_never_forgotten"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member that missed a raise learns the epoch, but not its level (K-4)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "message.start, 0, message.format_level)"
-INSTEAD = "message.start)"
-LEVEL = "protocol"
-SCENARIO = "a_level_is_never_forgotten"

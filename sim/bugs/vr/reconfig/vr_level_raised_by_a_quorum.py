@@ -1,6 +1,0 @@
-DESCRIPTION = "A format level is raised as soon as a quorum reads it (K-4)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "not announcements.slots_unready_for(state, level)"
-INSTEAD = "len(announcements.slots_unready_for(state, level)) < state.quorum"
-LEVEL = "protocol"
-SCENARIO = "a_level_waits_for_every_member"

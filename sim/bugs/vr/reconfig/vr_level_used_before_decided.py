@@ -1,6 +1,0 @@
-DESCRIPTION = "A format level is in force as soon as it is in the replica's own log (K-4)."
-MODULE = "fusee.vr.reconfig.epoch_end"
-FRAGMENT = "        state.ending = table_after(batch)\n"
-INSTEAD = "        state.ending = table_after(batch)\n        from msgspec.structs import replace\n        state.table = replace(state.table, format_level=state.ending.format_level)\n"
-LEVEL = "protocol"
-SCENARIO = "a_level_counts_once_it_is_decided"

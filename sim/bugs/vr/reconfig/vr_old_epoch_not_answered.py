@@ -1,6 +1,0 @@
-DESCRIPTION = "A message from an old epoch gets no reply (M-5)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "        if table.start.op and is_view_saved(state):\n"
-INSTEAD = "        if False:\n"
-LEVEL = "protocol"
-SCENARIO = "a_member_learns_of_a_missed_epoch"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A group that has grown commits with its old, smaller quorum (M-4)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "    state.quorum = quorum_size(state.member_count)\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "epochs_have_quorums_of_their_own"

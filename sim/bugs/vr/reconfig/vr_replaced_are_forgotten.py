@@ -1,6 +1,0 @@
-DESCRIPTION = "The replaced members are not asked for the end of their epoch (M-6)."
-MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "    state.guests = before.without(state.table)\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "replaced_members_still_answer"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A group shrinks although members that stay are down (M-13)."
-MODULE = "fusee.vr.reconfig.learners"
-FRAGMENT = "    if late_members(state, now_ns):\n        return False\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "shrinking_waits_for_those_that_stay"

@@ -1,1 +1,0 @@
-"""Bugs of repair and restarts in `fusee.vr`."""

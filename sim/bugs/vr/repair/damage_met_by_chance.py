@@ -1,6 +1,0 @@
-DESCRIPTION = "Corruption in an open log is not found until the log is opened again (H-5)."
-MODULE = "fusee.vr.repair"
-FRAGMENT = "        if state.others:\n"
-INSTEAD = "        if not state.others:\n"
-LEVEL = "protocol"
-SCENARIO = "scrubbing_finds_corrupt_batches"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replaced member serves only the batches that it knows to be committed (M-6)."
-MODULE = "fusee.vr.catch_up"
-FRAGMENT = "else _decided_op(state)\n"
-INSTEAD = "else state.commit_op\n"
-LEVEL = "cluster"
-SCENARIO = "the_replaced_hand_on_after_a_restart"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Each repeated request for batches is answered with another megabyte (H-6)."
-MODULE = "fusee.vr.resend_limit"
-FRAGMENT = "    if now_ns < until_ns:\n"
-INSTEAD = "    if False:\n"
-LEVEL = "cluster"
-SCENARIO = "large_answers_are_sent_once"

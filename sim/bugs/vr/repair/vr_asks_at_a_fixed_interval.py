@@ -1,6 +1,0 @@
-DESCRIPTION = "A lagging replica repeats its request every 20 ms (PG-2)."
-MODULE = "fusee.vr.repetition"
-FRAGMENT = "max(first_ns, grown_ns)"
-INSTEAD = "first_ns"
-LEVEL = "progress"
-SCENARIO = "requests_back_off"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The head of any member of the view ends a doubt (H-12)."
-MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = " if tells_head and state.is_normal and state.is_primary else -1\n"
-INSTEAD = " if tells_head else -1\n"
-LEVEL = "group"
-SCENARIO = "only_the_primary_ends_a_doubt"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member does not fill a gap from the whole batches on its own disk (H-11)."
-MODULE = "fusee.vr.gaps"
-FRAGMENT = "            log_write.repair(state, tail.candidates.pop(identity), ready)\n"
-INSTEAD = "            tail.candidates.pop(identity)\n"
-LEVEL = "group"
-SCENARIO = "the_last_copy_is_a_candidate"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Two copies of one directory may take part at the same time (L-5)."
-MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "said.boot > state.boot or not _is_own_start(state, said)"
-INSTEAD = "False"
-LEVEL = "protocol"
-SCENARIO = "two_copies_do_not_speak"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member stays in doubt about ops that its primary never ordered (H-12)."
-MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "    _limit_doubt(state, message, ready)\n"
-INSTEAD = ""
-LEVEL = "group"
-SCENARIO = "a_doubt_ends_at_the_head_of_the_primary"

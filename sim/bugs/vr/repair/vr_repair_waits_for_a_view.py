@@ -1,6 +1,0 @@
-DESCRIPTION = "A damaged batch that is committed is never asked for during a view change (H-7)."
-MODULE = "fusee.vr.gaps"
-FRAGMENT = "    is_stalled = now_ns - state.view_since_ns > state.silence_ns\n"
-INSTEAD = "    is_stalled = False\n"
-LEVEL = "group"
-SCENARIO = "a_stalled_view_change_repairs_decided_batches"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica continues after learning that it has forgotten earlier promises (L-5)."
-MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "            _check_own_row(state, row)\n"
-INSTEAD = "            pass\n"
-LEVEL = "protocol"
-SCENARIO = "a_restored_disk_cannot_choose_the_log"

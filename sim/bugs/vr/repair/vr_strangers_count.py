@@ -1,6 +1,0 @@
-DESCRIPTION = "A process's acks count before it has heard what the others remember of it (RM-2)."
-MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "    state.strangers.add(slot)\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "members_introduce_themselves"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member in a view change also serves batches that it does not know to be committed."
-MODULE = "fusee.vr.catch_up"
-FRAGMENT = "    end_op = state.head_op if state.is_normal else _decided_op(state)"
-INSTEAD = "    end_op = state.head_op"
-LEVEL = "protocol"
-SCENARIO = "a_view_may_begin_behind"

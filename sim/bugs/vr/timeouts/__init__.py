@@ -1,1 +1,0 @@
-"""Bugs of timeouts in `fusee.vr`."""

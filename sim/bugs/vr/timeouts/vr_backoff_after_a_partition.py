@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary treats the time without a quorum as a pause of its own (N-14)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "max(state.beat_ns, state.view_since_ns)"
-INSTEAD = "max(answered_ns, state.view_since_ns)"
-LEVEL = "protocol"
-SCENARIO = "a_partition_causes_no_back_off"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A single pause raises the timeout to twice that pause (N-14)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "min(PAUSE_FACTOR * pause_ns, grown_ns)"
-INSTEAD = "PAUSE_FACTOR * pause_ns"
-LEVEL = "protocol"
-SCENARIO = "one_pause_keeps_failover_fast"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The right to act grows with the back-off (N-15)."
-MODULE = "fusee.vr.deadlines"
-FRAGMENT = "    abdicate_ns = abdication_ns(state)\n"
-INSTEAD = "    abdicate_ns = state.quorum_ns = abdication_ns(state)\n"
-LEVEL = "protocol"
-SCENARIO = "a_back_off_gives_no_right_to_act"

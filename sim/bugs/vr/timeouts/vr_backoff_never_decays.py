@@ -1,6 +1,0 @@
-DESCRIPTION = "The back-off lasts forever (N-14)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "min(now_ns - backoff.decayed_ns, timing.silence_ns)"
-INSTEAD = "0"
-LEVEL = "protocol"
-SCENARIO = "a_back_off_decays"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A pause that a back-off has covered does not renew it (N-14)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "        if pause_ns < timeout_ns(state):\n"
-INSTEAD = "        if False:\n"
-LEVEL = "protocol"
-SCENARIO = "a_second_pause_is_survived"

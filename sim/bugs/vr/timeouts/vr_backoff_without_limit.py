@@ -1,6 +1,0 @@
-DESCRIPTION = "The back-off ignores its configured limit (N-14)."
-MODULE = "fusee.vr.backoff"
-FRAGMENT = "min(state.backoff.timeout_ns, state.timing.silence_max_ns)"
-INSTEAD = "state.backoff.timeout_ns"
-LEVEL = "protocol"
-SCENARIO = "a_pause_just_below_the_limit_is_survived"

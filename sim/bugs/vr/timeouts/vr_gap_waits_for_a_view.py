@@ -1,6 +1,0 @@
-DESCRIPTION = "A member fills its gaps only once a view has begun (H-9)."
-MODULE = "fusee.vr.deadlines"
-FRAGMENT = "    gaps.ask_during_view_change(state, now_ns, ready)\n"
-INSTEAD = ""
-LEVEL = "group"
-SCENARIO = "undecided_gaps_are_filled_before_a_view"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member counts its own pause as silence of its primary (N-12)."
-MODULE = "fusee.vr.deadlines"
-FRAGMENT = "state.heard_ns.get(state.primary, now_ns) + late_ns"
-INSTEAD = "state.heard_ns.get(state.primary, now_ns)"
-LEVEL = "protocol"
-SCENARIO = "own_pause_is_not_primary_silence"

@@ -1,1 +1,0 @@
-"""Bugs of view changes in `fusee.vr`."""

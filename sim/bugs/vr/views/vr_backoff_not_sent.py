@@ -1,6 +1,0 @@
-DESCRIPTION = "A primary that paused keeps its back-off to itself (N-14)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "            rollback_detection.remind(state, state.others, ready)\n"
-INSTEAD = "            pass\n"
-LEVEL = "protocol"
-SCENARIO = "a_second_pause_is_survived"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The back-off also applies to a primary that has asked to leave its view (N-14)."
-MODULE = "fusee.vr.exit_view"
-FRAGMENT = " and not has_abdicated"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "a_back_off_keeps_no_abdicated_primary"

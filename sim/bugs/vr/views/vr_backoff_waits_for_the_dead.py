@@ -1,6 +1,0 @@
-DESCRIPTION = "The back-off also applies to a primary that is not connected (N-14)."
-MODULE = "fusee.vr.exit_view"
-FRAGMENT = "primary in state.connected and "
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "a_back_off_keeps_no_dead_primary"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A new primary starts to act before it has compared clocks with the others (TM-2)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "        clocks.on_report(state, slot, message.clock_us, now_ns)\n"
-INSTEAD = ""
-LEVEL = "cluster"
-SCENARIO = "one_clock_ends_no_sleep"

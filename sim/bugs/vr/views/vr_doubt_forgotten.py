@@ -1,7 +1,0 @@
-DESCRIPTION = "A doubt about the end of the log is not saved in the superblock (S-11, R-5)."
-MODULE = "fusee.vr.promises"
-FRAGMENT = "            state.unknown,\n"
-INSTEAD = "            None,\n"
-LEVEL = "protocol"
-SCENARIO = "doubts_outlive_restarts"
-FAILURE = "A member does not know whether it acknowledged its last batch. After a second restart it is sure that it did not."

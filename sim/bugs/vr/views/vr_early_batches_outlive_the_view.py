@@ -1,6 +1,0 @@
-DESCRIPTION = "Out-of-order batches are still buffered after their view has ended (N-4)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "    state.early.clear()\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "early_batches_belong_to_a_view"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member reports its log up to a gap, and denies the rest (H-10)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "        unknown_op, unknown_op_max = min(unknown_op or gap_op, gap_op), max(unknown_op_max, head_op)\n"
-INSTEAD = ""
-LEVEL = "group"
-SCENARIO = "a_gap_is_no_nack"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A lagging member passes on views that cannot make progress without it (V-15)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "    if state.slot in near or len(near) < state.quorum:"
-INSTEAD = "    if state.slot in near or not near:"
-LEVEL = "protocol"
-SCENARIO = "a_lagging_member_leads_if_needed"

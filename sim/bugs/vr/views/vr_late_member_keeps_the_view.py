@@ -1,6 +1,0 @@
-DESCRIPTION = "A lagging member makes all others wait until it can be primary (V-15)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "        view = _next_up_to_date_view(state, believed, choice.commit)"
-INSTEAD = "        view = None"
-LEVEL = "protocol"
-SCENARIO = "a_lagging_candidate_is_skipped"

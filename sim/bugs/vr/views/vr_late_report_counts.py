@@ -1,6 +1,0 @@
-DESCRIPTION = "A report for an earlier view counts for the present one (VOL-1)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "    if message.view != state.view or not state.is_primary:\n"
-INSTEAD = "    if not state.is_primary:\n"
-LEVEL = "protocol"
-SCENARIO = "late_reports_are_void"

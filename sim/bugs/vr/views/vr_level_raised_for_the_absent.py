@@ -1,6 +1,0 @@
-DESCRIPTION = "What a member announced still counts after its connection ended (K-4)."
-MODULE = "fusee.vr.announcements"
-FRAGMENT = " or slot not in state.connected or slot in state.strangers"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "a_level_waits_for_every_member"

@@ -1,6 +1,0 @@
-DESCRIPTION = "Log views of two epochs are compared (M-3)."
-MODULE = "fusee.vr.view_change"
-FRAGMENT = "    if state.log_view < state.table.view:\n"
-INSTEAD = "    if False:\n"
-LEVEL = "protocol"
-SCENARIO = "log_views_count_with_their_epoch"

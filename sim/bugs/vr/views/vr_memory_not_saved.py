@@ -1,6 +1,0 @@
-DESCRIPTION = "A replica does not save what it knows about the other members (RM-1)."
-MODULE = "fusee.vr.promises"
-FRAGMENT = "        remembered = tuple(state.remembered.values())\n"
-INSTEAD = "        remembered = ()\n"
-LEVEL = "protocol"
-SCENARIO = "memories_outlive_restarts"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The view change timeout does not grow after views that failed to start (V-5)."
-MODULE = "fusee.vr.exit_view"
-FRAGMENT = " << failed)"
-INSTEAD = ")"
-LEVEL = "protocol"
-SCENARIO = "patience_grows_with_failed_views"

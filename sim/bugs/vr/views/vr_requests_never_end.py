@@ -1,6 +1,0 @@
-DESCRIPTION = "A request to leave a view never expires (V-1)."
-MODULE = "fusee.vr.exit_view"
-FRAGMENT = " and asked_ns >= now_ns - state.silence_ns\n"
-INSTEAD = "\n"
-LEVEL = "protocol"
-SCENARIO = "broken_connections_do_not_add_up"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The right to act follows only the timeout of the primary (N-15)."
-MODULE = "fusee.vr.announcements"
-FRAGMENT = "min(right_ns, 2 * announced.silence_ns // 3)"
-INSTEAD = "right_ns"
-LEVEL = "protocol"
-SCENARIO = "the_shortest_timeout_limits_the_right_to_act"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The member table is not saved in the superblock (M-9)."
-MODULE = "fusee.vr.promises"
-FRAGMENT = "            state.table,\n"
-INSTEAD = "            type(state.table)(),\n"
-LEVEL = "protocol"
-SCENARIO = "tables_outlive_restarts"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A broken connection to any member is treated as the death of the primary (N-11)."
-MODULE = "fusee.vr.replica"
-FRAGMENT = "        is_suspect = slot == state.primary and not state.is_primary\n"
-INSTEAD = "        is_suspect = not state.is_primary\n"
-LEVEL = "protocol"
-SCENARIO = "a_dead_backup_ends_no_view"

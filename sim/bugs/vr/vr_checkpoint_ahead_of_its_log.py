@@ -1,7 +1,0 @@
-DESCRIPTION = "A run store applies committed batches that the replica's own disk lacks (C-2, C-12)."
-MODULE = "fusee.vr.state"
-FRAGMENT = "        return min(self.commit_op, self.durable[self.slot])\n"
-INSTEAD = "        return self.commit_op\n"
-LEVEL = "protocol"
-SCENARIO = "checkpoints_wait_for_the_disk"
-FAILURE = "A checkpoint is made during a view change, and after a crash the log ends before it."

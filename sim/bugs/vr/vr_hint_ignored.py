@@ -1,6 +1,0 @@
-DESCRIPTION = "A member ignores a broken connection to the primary (N-11)."
-MODULE = "fusee.vr.replica"
-FRAGMENT = "        is_suspect = slot == state.primary and not state.is_primary"
-INSTEAD = "        is_suspect = False"
-LEVEL = "protocol"
-SCENARIO = "a_broken_connection_is_a_hint"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A message from a member of another epoch counts in this one (M-5)."
-MODULE = "fusee.vr.replica"
-FRAGMENT = "        if message.epoch != state.epoch and"
-INSTEAD = "        if isinstance(message, EpochBegun) and"
-LEVEL = "protocol"
-SCENARIO = "votes_belong_to_an_epoch"

@@ -1,7 +1,0 @@
-DESCRIPTION = "A restarted replica answers the others before it has read its log (R-3)."
-MODULE = "fusee.vr.replica"
-FRAGMENT = "        if state.status in _DEAF:\n            return ready\n"
-INSTEAD = ""
-LEVEL = "protocol"
-SCENARIO = "a_restarted_member_reads_its_log_first"
-FAILURE = "A member votes in a view change before it has read its log."

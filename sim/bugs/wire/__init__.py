@@ -1,1 +1,0 @@
-"""Deliberate bugs in `fusee.wire`."""

@@ -1,7 +1,0 @@
-DESCRIPTION = "A replica is admitted by its slot, whichever directory it has (L-1, L-2)."
-MODULE = "fusee.wire.hello"
-FRAGMENT = "    if member is not None and not is_later and member.incarnation != incarnation:\n"
-INSTEAD = "    if member is not None and not is_later and not incarnation:\n"
-LEVEL = "cluster"
-SCENARIO = "lost_directories_are_not_let_in"
-FAILURE = "B loses its directory and returns with an empty one under the same identity. It elects an empty log with C, and the acks of its lost directory still count."

@@ -1,6 +1,0 @@
-DESCRIPTION = "A member that has missed a shrink refuses callers that know its new slot (M-14)."
-MODULE = "fusee.wire.hello"
-FRAGMENT = "hello.wants != me.slot and hello.wants_incarnation != me.incarnation:"
-INSTEAD = "hello.wants != me.slot:"
-LEVEL = "members"
-SCENARIO = "a_renumbered_member_returns_late"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A closing worker keeps a shard until its functions have ended (WK-7)."
-MODULE = "fusee.worker.shards"
-FRAGMENT = "if release.is_committing or self._runner.closing:"
-INSTEAD = "if release.is_committing or self._core.closing:"
-LEVEL = "server"
-SCENARIO = "a_drain_blocks_no_call"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker counts its lease from the acknowledgement of a heartbeat (SV-3)."
-MODULE = "fusee.worker.heartbeats"
-FRAGMENT = "self.may_act_until_ns = sent_ns + self.lease_ns"
-INSTEAD = "self.may_act_until_ns = self._clock.monotonic_ns() + self.lease_ns"
-LEVEL = "server"
-SCENARIO = "a_late_ack_extends_no_lease"

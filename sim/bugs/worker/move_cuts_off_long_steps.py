@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned move cuts off the functions that outlast the grace period (WK-7)."
-MODULE = "fusee.worker.shards"
-FRAGMENT = "self._stragglers.take(release.busy)"
-INSTEAD = "pass"
-LEVEL = "server"
-SCENARIO = "a_move_interrupts_no_step"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A planned move cuts off the running functions at once (SV-6)."
-MODULE = "fusee.worker.controller"
-FRAGMENT = "revoke.grace_ms / 1000"
-INSTEAD = "0.0"
-LEVEL = "server"
-SCENARIO = "a_planned_move_lets_steps_finish"

@@ -1,6 +1,0 @@
-DESCRIPTION = "A worker records its own time in a run that has a later one from another (WK-6)."
-MODULE = "fusee.worker.commit_log"
-FRAGMENT = "        self.recent_us = max(self.recent_us, at_us)\n"
-INSTEAD = ""
-LEVEL = "server"
-SCENARIO = "time_survives_a_move"

@@ -1,6 +1,0 @@
-DESCRIPTION = "The outcome of a function that ends between two sessions is dropped (SV-5)."
-MODULE = "fusee.worker.detached_steps"
-FRAGMENT = "forward_late_results(running, self._add, "
-INSTEAD = "forward_late_results(running, lambda outcome: None, "
-LEVEL = "server"
-SCENARIO = "a_failover_runs_no_step_twice"

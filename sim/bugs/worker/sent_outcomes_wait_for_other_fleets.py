@@ -1,6 +1,0 @@
-DESCRIPTION = "An outcome that one fleet has committed stays with the others of its shard (FL-6)."
-MODULE = "fusee.worker.stragglers"
-FRAGMENT = "sent = set(map(id, error.sent))"
-INSTEAD = "sent = set()"
-LEVEL = "fleets_server"
-SCENARIO = "the_last_worker_has_outcomes_of_two_fleets"

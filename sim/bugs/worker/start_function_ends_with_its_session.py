@@ -1,7 +1,0 @@
-DESCRIPTION = "The end of a session cuts off the start functions of completions (SV-7)."
-MODULE = "fusee.worker.detached_steps"
-FRAGMENT = "self._add, with_completions=True)"
-INSTEAD = "self._add)"
-LEVEL = "server"
-SCENARIO = "a_new_epoch_starts_no_completion_twice"
-EQUIVALENT = "A start function may run again after any fault, so random seeds allow that."
