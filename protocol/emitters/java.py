@@ -13,7 +13,6 @@ import textwrap
 from typing import TYPE_CHECKING, assert_never
 
 from protocol.emitters.java_options import EXTRA_FIELDS, EXTRA_METHODS, FACTORIES, OPTIONS, TEXTS
-from protocol.emitters.report_shapes import field_counts
 from protocol.model import (
     Alias,
     Choice,
@@ -61,7 +60,6 @@ _RENAMED = {
     "Calendar": "When",
 }
 """Names that the JDK has taken, and types that another one stands for."""
-_EMPTY = {"boolean": "false", "long": "0", "double": "0", "List": "List.of()", "Map": "Map.of()"}
 _FROM_HOST = ("HostMessage", "Event", "SimulationReport")
 _NULLABLE = {"until", "code_void_after", "patches"}
 """The fields whose absence differs from zero or an empty list."""
@@ -195,31 +193,17 @@ def _report(one: Definition) -> str:
     if isinstance(one, Alias):
         assert isinstance(one.type, Choice), one
         return _doc(one.description) + _enum(one.name, one.type)
-    kinds: dict[str, str] = {}
     parts: list[str] = []
     for field in one.fields:
         kind = _primitive(_type(field.type))
         if isinstance(field.type, Union) and len(members := _members(field.type)) == 1:
             kind = _type(members[0])
         kind = kind.replace("String", "Instant") if _REPORTED_TIME.fullmatch(field.name) else kind
-        name = _camel(field.name)
-        kinds[name] = kind.replace("Json", "Object")
-        parts.append(f'\n        @JsonProperty("{field.name}") {kinds[name]} {name}')
+        kind = kind.replace("Json", "Object")
+        parts.append(f'\n        @JsonProperty("{field.name}") {kind} {_camel(field.name)}')
     tags = [f"@param {_camel(f.name)} {f.description}" for f in one.fields if f.description]
     head = f"public record {one.name}({','.join(parts)})"
-    earlier = [_earlier_constructor(one.name, kinds, count) for count in field_counts(one)[:-1]]
-    body = _block(head, earlier, "\n\n") if earlier else f"{head} {{}}"
-    return _doc(one.description, *tags) + body
-
-
-def _earlier_constructor(record: str, kinds: dict[str, str], count: int) -> str:
-    """Return the constructor that a record had with fewer fields. The later ones are empty."""
-    names = list(kinds)
-    parameters = ",".join(f"\n        {kinds[name]} {name}" for name in names[:count])
-    empty = (_EMPTY.get(kinds[name].partition("<")[0], "null") for name in names[count:])
-    call = textwrap.wrap(f"this({', '.join([*names[:count], *empty])});", 104)
-    text = f"Makes a report without the fields from `{names[count]}` on."
-    return _doc(text) + _block(f"public {record}({parameters})", call, "\n        ")
+    return _doc(one.description, *tags) + f"{head} {{}}"
 
 
 def _exception_name(error: str) -> str:

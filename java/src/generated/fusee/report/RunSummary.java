@@ -27,25 +27,4 @@ public record RunSummary(
         @JsonProperty("error") String error,
         @JsonProperty("error_type") String errorType,
         @JsonProperty("has_later_run") boolean hasLaterRun,
-        @JsonProperty("build") String build) {
-    /** Makes a report without the fields from {@code build} on. */
-    public RunSummary(
-            String id,
-            long ordinal,
-            String workflow,
-            String version,
-            RunStatus status,
-            String held,
-            Instant startedAt,
-            Instant closedAt,
-            Map<String, Object> attributes,
-            OpenState state,
-            String step,
-            Long attempt,
-            String error,
-            String errorType,
-            boolean hasLaterRun) {
-        this(id, ordinal, workflow, version, status, held, startedAt, closedAt, attributes, state, step,
-                attempt, error, errorType, hasLaterRun, null);
-    }
-}
+        @JsonProperty("build") String build) {}
