@@ -122,10 +122,6 @@ public final class Context {
         execution.act();
         Wire.StepCommand command = stepCommand(step.name(), options);
         command.fields.putIfAbsent("pool", step.pool());
-        if (command.fields.containsKey("pool_timeout") && !execution.session.canServe) {
-            throw execution.refuse("a call of the step \"" + step.name()
-                    + "\" whose pool timeout needs the host of the SDK's release");
-        }
         withInput(command, execution.stepInput(step.name(), new Signature(step.input, step.output), input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
@@ -169,10 +165,6 @@ public final class Context {
             } else {
                 command.retry(Objects.requireNonNull(option));
             }
-        }
-        if (!execution.session.hasAtMostOnce && Objects.equals(command.fields.get("at_most_once"), true)) {
-            throw execution.refuse(
-                    "a call of the step \"" + name + "\" whose option atMostOnce needs the host of the SDK's release");
         }
         return command.limits(limits.isEmpty() ? null : limits);
     }
@@ -646,9 +638,6 @@ public final class Context {
      */
     public <T> Optional<T> getSearch(String name, Class<T> type) {
         execution.observe();
-        if (!execution.session.hasOwnSearch) {
-            throw execution.refuse("a call of getSearch, which needs the host of the SDK's release");
-        }
         return execution.require("the type of the search attribute", name, () -> execution.search.get(name, type));
     }
 

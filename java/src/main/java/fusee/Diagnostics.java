@@ -40,7 +40,7 @@ final class Diagnostics {
         String text = loss.text();
         Execution execution = Execution.CURRENT.get();
         Session open = session;
-        if (open == null || !open.hasDiagnostics) {
+        if (open == null || !open.isConnected) {
             if (logged.size() >= LOGGED_MAX) {
                 logged.clear();
             }
@@ -60,7 +60,7 @@ final class Diagnostics {
     /** Reports a diagnostic outside a turn. Without a host that takes it, this logs it. */
     void send(String code, String text) {
         Session open = session;
-        if (open == null || !open.hasDiagnostics) {
+        if (open == null || !open.isConnected) {
             log(code, text);
             return;
         }

@@ -114,7 +114,7 @@ public final class Engine extends Client implements AutoCloseable {
 
     /**
      * Returns whether {@code fusee node drain} has prepared this replica to be stopped, so that it should get no more
-     * traffic. It is false while the replica is still the primary. A host of an earlier release refuses the call.
+     * traffic. It is false while the replica is still the primary.
      */
     public boolean isDrained() {
         record Answer(boolean drained) {}

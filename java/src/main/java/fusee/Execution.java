@@ -473,7 +473,7 @@ final class Execution {
 
     /** Like {@link #warn}, for a mistake that is certain, and so holds the run by default. */
     void warnStrictly(String code, String text) {
-        if (!turn.message.replaying && session.hasDiagnostics) {
+        if (!turn.message.replaying) {
             add(new Wire.DiagnosticCommand().code(code).text(text).subject(text).strict(true));
         } else {
             warn(code, text);
@@ -481,7 +481,7 @@ final class Execution {
     }
 
     private void report(String code, String text) {
-        if (session.hasDiagnostics && !isAnswering() && !turn.event.type.equals("check")) {
+        if (!isAnswering() && !turn.event.type.equals("check")) {
             add(new Wire.DiagnosticCommand().code(code).text(text).subject(text));
         } else { // The answer to a query, a validator or a check has no room for it.
             session.setup.diagnostics().send(code, "run " + info.id() + ": " + text);

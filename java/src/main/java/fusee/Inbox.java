@@ -1,7 +1,6 @@
 package fusee;
 
 import fusee.errors.DecodeException;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -202,11 +201,8 @@ final class Inbox {
         if (execution.codec.decode(event.value, type) == null) {
             throw new DecodeException("the signal needs a value that is not null", null);
         }
-        // Release 0.4.0 refused a likely rename. A signal that it has left unread must not satisfy a later wait, and
-        // its
-        // own host cannot tell which those are.
-        boolean mayBeStale = event.passedOver || !execution.session.hasDiagnostics;
-        String rename = mayBeStale ? execution.codec.likelyRename(event.value, type) : null;
+        // A signal that an earlier wait has passed over as a likely rename must not satisfy a later one.
+        String rename = event.passedOver ? execution.codec.likelyRename(event.value, type) : null;
         if (rename != null) {
             throw new DecodeException("cannot read the value as " + type.getTypeName() + ": it " + rename, null);
         }
@@ -230,14 +226,7 @@ final class Inbox {
             } catch (Exception e) {
                 Wire.Failure failure = execution.isDead ? null : execution.failureOf(e);
                 boolean isSignal = event.type.equals("signal");
-                if (failure != null && isSignal && !execution.session.hasDiagnostics) { // A newer host reports that.
-                    execution.log(
-                            Level.WARNING,
-                            "the handler of the signal \"" + event.name + "\" has thrown"
-                                    + (execution.turn.message.replaying ? " in a replay" : "")
-                                    + ", and the run goes on without its effect [signal-handler-failed]",
-                            e);
-                } else if (failure != null && !isSignal && execution.scheduler.current.root.fibers.size() > 1) {
+                if (failure != null && !isSignal && execution.scheduler.current.root.fibers.size() > 1) {
                     execution.warn(
                             "forks-of-failed-update",
                             "the update \"" + event.name

@@ -12,7 +12,7 @@ import java.util.Map;
 public final class OpenTelemetryPropagator implements Propagator {
     private static final TextMapGetter<Map<String, String>> GETTER = new TextMapGetter<>() {
         @Override
-        @SuppressWarnings("deprecation") // Older releases of the API require it, and some propagators call it.
+        @SuppressWarnings("deprecation") // Some versions of the API require it, and some propagators call it.
         public Iterable<String> keys(Map<String, String> headers) {
             return headers.keySet();
         }

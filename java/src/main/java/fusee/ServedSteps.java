@@ -17,9 +17,6 @@ final class ServedSteps {
 
     void serve(Session session, Serving serving) {
         Execution.refuseClientCall();
-        if (!session.canServe) {
-            throw new ConfigException("this host cannot serve pools; use the host of the SDK's release", null);
-        }
         serving.steps.forEach((name, handler) -> checkTypes(session.setup.codec(), name, handler.types()));
         add(serving); // An attempt may come before the reply.
         try {

@@ -25,6 +25,12 @@ final class Session {
     /** How long a closing host may take beyond the drain of its steps. */
     private static final int EXIT_MILLIS = 30_000;
 
+    /** The features that the host must offer, but that the SDK need not ask for. */
+    private static final List<String> OFFERED = List.of("at_most_once", "outcomes", "own_search");
+
+    /** The features that every opening asks for. */
+    private static final List<String> REQUESTED = List.of("diagnostics", "kept_values", "serve", "input_checks");
+
     final Setup setup;
     final Threads threads = new Threads();
     final HostProcess host;
@@ -37,25 +43,11 @@ final class Session {
 
     volatile Wire.HostMessage replayed;
 
-    /** Whether the host is alive and has the feature {@code diagnostics}, which that of 0.4.0 lacks. */
-    volatile boolean hasDiagnostics;
+    /** Whether the host takes messages, which it does from the handshake to its end. */
+    volatile boolean isConnected;
 
     /** The setting {@code diagnostics}, once the engine is open. */
     volatile Map<String, String> actions = Map.of();
-
-    /** Whether the host has the feature {@code kept_values}. */
-    volatile boolean keepsValues;
-
-    /** Whether the host has the feature {@code serve}. */
-    volatile boolean canServe;
-
-    volatile boolean hasOwnSearch;
-
-    /** Whether the host has the feature {@code at_most_once}. */
-    volatile boolean hasAtMostOnce;
-
-    /** Whether the host has the feature {@code outcomes}. */
-    volatile boolean hasOutcomes;
 
     private final Wire.OpenMessage open;
     private final Consumer<String> hostLog;
@@ -209,36 +201,22 @@ final class Session {
     }
 
     private void greet(Wire.HostMessage hello) {
-        var needed = new ArrayList<Object>((List<?>) open.fields.get("features"));
-        if (hello.protocol != Wire.PROTOCOL || !hello.features.containsAll(needed)) {
+        var requested = new ArrayList<Object>((List<?>) open.fields.get("features"));
+        requested.addAll(REQUESTED);
+        if (hello.protocol != Wire.PROTOCOL
+                || !hello.features.containsAll(requested)
+                || !hello.features.containsAll(OFFERED)) {
             throw new ConfigException(
-                    "the host of Fusee %s has protocol %s with %s, but this SDK needs protocol %s with %s; use the host of the SDK's release"
-                            .formatted(hello.version, hello.protocol, hello.features, Wire.PROTOCOL, needed),
+                    "this SDK cannot use the host of Fusee " + hello.version
+                            + "; upgrade the host to the SDK's release",
                     null);
         }
-        hasDiagnostics = hello.features.contains("diagnostics");
-        if (hasDiagnostics) {
-            needed.add("diagnostics");
-        }
-        keepsValues = hello.features.contains("kept_values");
-        if (keepsValues) {
-            needed.add("kept_values");
-        }
-        canServe = hello.features.contains("serve");
-        if (canServe) {
-            needed.add("serve");
-        }
-        hasAtMostOnce = hello.features.contains("at_most_once");
-        hasOutcomes = hello.features.contains("outcomes");
-        hasOwnSearch = hello.features.contains("own_search");
-        if (hello.features.contains("input_checks")) {
-            needed.add("input_checks");
-        }
-        host.send(open.protocol(Wire.PROTOCOL).clock(clock()).put("features", needed));
+        isConnected = true;
+        host.send(open.protocol(Wire.PROTOCOL).clock(clock()).put("features", requested));
     }
 
     private void end() {
-        hasDiagnostics = false;
+        isConnected = false;
         attempts.values().forEach(Attempt::abandon);
         String exit = host.awaitExit();
         if (failure == null && !hasClosed && replayed == null) {

@@ -138,7 +138,7 @@ public final class Step {
         return message.name;
     }
 
-    /** Returns the name of the calling workflow. In a pool, it is empty if that workflow's engine is of 0.5.0 or earlier. */
+    /** Returns the name of the calling workflow. */
     public String workflow() {
         return Objects.toString(message.workflow, "");
     }

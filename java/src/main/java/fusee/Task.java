@@ -75,9 +75,6 @@ public sealed class Task<T> permits Child {
      */
     public final T outcome() {
         execution.act();
-        if (!execution.session.hasOutcomes) {
-            throw execution.refuse("a call of outcome(), which needs the host of the SDK's release");
-        }
         if (cancelled == null || scope != null) {
             return await();
         }

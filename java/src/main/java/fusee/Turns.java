@@ -160,7 +160,7 @@ final class Turns {
         if (turn.isSlow) {
             answer.slow(true);
         }
-        if (turn.finish != null && session.keepsValues) {
+        if (turn.finish != null) {
             omitResult(commands, turn.event.value);
         }
         boolean more = turn.index < next.size()
@@ -216,12 +216,7 @@ final class Turns {
             turn.execution.scheduler.blocked = stack.contains("<clinit>") ? null : thread;
             turn.isSlow = !turn.execution.isDead;
             turn.execution.hold(what);
-            session.threads.pool.execute(() -> {
-                finish(turn);
-                if (!session.hasDiagnostics) {
-                    turn.execution.log(Level.ERROR, "the code has made " + what + " [slow-turn]", null);
-                }
-            });
+            session.threads.pool.execute(() -> finish(turn));
         }
     }
 }

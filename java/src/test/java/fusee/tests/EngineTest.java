@@ -155,7 +155,7 @@ class EngineTest extends Scripts {
         Map.of(
                         "fusee-bundle",
                                 builder().command(folder.resolve("fusee").toString()),
-                        "of Fusee 0.3.0",
+                        "of Fusee 0.3.0; upgrade the host",
                                 builder()
                                         .command(
                                                 "sh",

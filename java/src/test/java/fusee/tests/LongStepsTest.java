@@ -98,19 +98,6 @@ class LongStepsTest extends Scripts {
     }
 
     @Test
-    void aHostWithoutTheFeaturesHoldsTheRun() {
-        String filter = "\"$0\" \"$@\" | sed -u '1s/\"at_most_once\",//;1s/\"outcomes\",//'";
-        try (Engine older = builder().command("sh", "-c", filter, FUSEE).open()) {
-            contains(heldText(start(older, ctx -> ctx.step("send", () -> 1, ONCE))), "atMostOnce needs the host");
-            var run = start(
-                    older,
-                    ctx -> ctx.startStep("send", () -> 1, PLAIN.withAtMostOnce(false))
-                            .outcome());
-            contains(heldText(run), "outcome(), which needs the host");
-        }
-    }
-
-    @Test
     void aStepThatHasSeenDrainingStillCounts(@TempDir Path folder) {
         var calls = new AtomicInteger();
         Step.Supplier<String> work = () -> {

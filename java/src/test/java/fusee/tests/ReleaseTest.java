@@ -31,7 +31,7 @@ import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** This SDK continues the runs of each release, and works with its host. Both come from git. */
+/** This SDK continues the runs of each release, which comes from git. */
 @Tag("slow")
 @ParameterizedClass
 @ValueSource(strings = {ReleaseTest.FIRST, "dc66346a", "52e3cb36"})
@@ -200,19 +200,6 @@ class ReleaseTest extends Scripts {
         try (Engine engine = Program.builder(data).open()) {
             assertEquals(
                     commit.equals(FIRST) ? "[8, 0] bob" : "[0, 0] bob", approve(engine.get(KEPT, "released-values")));
-        }
-    }
-
-    @Test
-    void thisSdkWorksWithTheHostOfTheRelease() {
-        var builder = builder().workflow(KEPT, Program::run).command("env", "PYTHONPATH=" + release, FUSEE);
-        try (Engine engine = builder.open()) {
-            Program.leaveAStaleSignal(engine, "old-host-stale");
-            checkTheStaleSignal(engine.get(KEPT, "old-host-stale"));
-            Run<String> run = start(engine, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
-            assertEquals("false", run.result());
-            String subject = commit.equals(FIRST) ? "run " + run.id() + ":" : run.id() + "/1";
-            contains(logOf(run), subject + " the workflow ends before", "[cancelled-tasks]");
         }
     }
 }

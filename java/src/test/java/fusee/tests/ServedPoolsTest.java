@@ -186,18 +186,6 @@ class ServedPoolsTest extends Scripts {
     }
 
     @Test
-    void aHostWithoutTheFeatureNeitherServesNorIgnoresAPoolTimeout() {
-        try (Engine older = builder()
-                .command("sh", "-c", "\"$0\" \"$@\" | sed -u '1s/\"serve\",//'", FUSEE)
-                .open()) {
-            Serving serving = new Machine("private:a").serving();
-            contains(assertThrows(ConfigException.class, () -> older.serve(serving)), "cannot serve pools");
-            var run = start(older, ctx -> ctx.step(FETCH, null, new StepOptions().withPoolTimeout(HOUR)));
-            contains(heldText(run), "pool timeout needs the host");
-        }
-    }
-
-    @Test
     void aSimulationRunsTheServedStepsThatHaveNoStub() {
         TestEngine.forSeeds(builder(), TestEngine.Faults.crashes(0.2), 3, simulated -> {
             simulated.serve(new Machine("private:a").serving()); // Each seed begins without the last one's functions.

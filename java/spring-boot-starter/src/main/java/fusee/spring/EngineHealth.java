@@ -42,7 +42,7 @@ final class EngineHealth {
         try {
             return engine.isDrained();
         } catch (RuntimeException e) {
-            return false; // The host is of an earlier release. Any other failure also shows in its health.
+            return false; // The engine has just stopped, which its health shows.
         }
     }
 }
