@@ -45,8 +45,7 @@ def ask_encrypted(
 ) -> Answer:
     """Make a request through `ask`, encrypted if there is a cipher. Raises `DecodeError`.
 
-    If the engine lacks the key or is of an older release, a request that needs no key is sent again
-    without encryption.
+    If the engine lacks the key, a request that needs no key is sent again without encryption.
     """
     if cipher is None:
         return ask(request)

@@ -18,9 +18,9 @@ from datetime import UTC, datetime, timedelta
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from functools import lru_cache
 
-from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.language import worded
 from fusee.base.patterns import lazy_pattern
+from fusee.base.run_rules import WRITER
 
 HOUR_US = 3_600_000_000
 _UNITS_US = {
@@ -91,7 +91,7 @@ def to_us(value: str | timedelta | float) -> int:
     if isinstance(value, str):
         exact = _parse_compact(value)
         if exact is None:
-            if write_level() < FormatLevel.RUN_SEMANTICS:
+            if not WRITER.rules.reads_spelled_durations:
                 raise _not_a_duration(value)
             exact = _parse_spelled(value)
     elif isinstance(value, timedelta):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from enum import IntEnum
-
 KIB = 1024
 MIB = 1024 * KIB
 
@@ -132,15 +130,8 @@ CRASHES_MAX = 5
 OPEN_CHILDREN_MAX = 10_000
 
 
-class _Default(IntEnum):
-    """A default that `is` tells from the same number given by a user."""
-
-    CHILD_DEPTH = 64
-    __repr__ = int.__repr__
-
-
-CHILD_DEPTH_MAX: int = _Default.CHILD_DEPTH
-"""As the default of `child_depth`, it does not count abandoned children (CH-9)."""
+CHILD_DEPTH_MAX = 64
+"""The default of `child_depth`. An abandoned child begins a new count (CH-9)."""
 CHILD_ID_BYTES_MAX = 1 * MIB
 """The total size of the IDs of a run's open children, which continue-as-new writes in one group."""
 WAITERS_MAX = 10_000

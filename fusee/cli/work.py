@@ -177,7 +177,6 @@ def work(
             on_ready=on_ready,
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
-            records_errors_on_close=config.record_errors_on_close,
         )
         worker.start()
         end = ends.get()

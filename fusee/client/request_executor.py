@@ -14,7 +14,7 @@ from fusee.base.errors import (
     EngineStopped,
     NotPrimary,
 )
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.base.version import __version__
 from fusee.client.encryption import decrypt_request, encode_message
 from fusee.client.start_check import check_start
@@ -66,8 +66,7 @@ class RequestExecutor:
             )
         request: Request[Any] = sent
         if isinstance(sent, StartRequest):
-            # In a group below format level 2, no start has a retention. In server mode, only the
-            # start of a sender without code has none.
+            # In server mode, only the start of a sender without code has no retention.
             is_worker = self._code is not None and self._code.others is not None
             is_plain_json = is_worker and sent.retention_s is None
             request = await check_start(

@@ -112,9 +112,9 @@ class RequestRouter(RetryingCaller):
         if primary is None:
             raise RequestLost(may_have_begun=False)
         left_s = None if until_s is None else max(0, until_s - self._loop.time())
-        sent = request.at_level(self._local.core.log.format_level)
+        request.check_level(self._local.core.log.format_level)
         send = partial(self._pending.send_request, primary, timeout_s=left_s)
-        return request.result_of(await forward(self._local.core, sent, send))
+        return request.result_of(await forward(self._local.core, request, send))
 
     def _no_answer(self, identity: str) -> EngineError:
         return no_primary_answered(identity, is_replaced=self._roles.is_replaced)

@@ -105,12 +105,10 @@ class SearchService:
             lambda executor, held, now_us: executor.count_statuses(query, up_to, held, now_us)
         )
 
-    async def overview(self, period: PeriodName, first: str, knows_patterns: bool) -> Overview:
+    async def overview(self, period: PeriodName, first: str) -> Overview:
         """Return the open problems and the workflows' activity. Raises like `count`."""
         return await self._answer(
-            lambda executor, held, now_us: executor.overview(
-                period, first, held, now_us, knows_patterns=knows_patterns
-            )
+            lambda executor, held, now_us: executor.overview(period, first, held, now_us)
         )
 
     async def open_code(self) -> list[tuple[int, str, str]]:

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from fusee.api.requests import NAN_TEXT, CheckedStart, CheckStartRequest
 from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
-from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.language import is_host
 from fusee.base.names import check_id
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.js_tags import JS_MARK
 from fusee.sdk.workflow import name_bare_argument
 
@@ -187,7 +187,7 @@ def _retention_without_code(code: KnownCode, request: StartRequest, executor: st
             " an open run with one that is held. Start it again when the deploy has finished"
         )
     elif request.retention_s is None:
-        advice = level_needed("accept_unknown_workflows", FormatLevel.START_CONTEXT)
+        advice = "accept_unknown_workflows applies only to a start whose sender has the code"
     else:
         return request.retention_s
     raise UnknownWorkflow(f"{missing}: {advice}")

@@ -111,7 +111,7 @@ async def _queues_of_server(
 
 def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallRequest:
     """Return the request that stores a call, which must have its idempotency key."""
-    call, cipher = encode_message(request.at_level(core.log.format_level)), core.table.codec.cipher
+    call, cipher = encode_message(request), core.table.codec.cipher
     if len(call) > STORED_CALL_BYTES_MAX:
         text = f"the call has {len(call):,} bytes, and may have {STORED_CALL_BYTES_MAX:,}"
         raise PayloadTooLarge(f"{text}; send less", len(call), STORED_CALL_BYTES_MAX, "call")

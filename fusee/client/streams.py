@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.errors import Overloaded
-from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.latest import find_latest
@@ -30,15 +29,15 @@ if TYPE_CHECKING:
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
     """Return the stored page that answers a request now. Raises `MissingRun` or `ValueError`."""
-    return next(page for page in _search(table, request, NEWEST_LEVEL) if page is not None)
+    return next(page for page in _search(table, request) if page is not None)
 
 
-def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[ItemPage | None]:
+def _search(table: RunTable, request: ReadItemsRequest) -> Iterator[ItemPage | None]:
     """Yield None where a long search lets other tasks run, and then the page."""
     workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
     if not request.is_latest:
         wanted = workflow_id, ordinal, stream, request.after, request.last
-        yield find_page(table, *wanted, level=level, before_resets=request.before_resets)
+        yield find_page(table, *wanted, before_resets=request.before_resets)
     elif stream is None:
         raise ValueError("the request for the newest item names no stream")
     else:
@@ -63,7 +62,7 @@ async def read_items(local: LocalDispatcher, request: ReadItemsRequest) -> ItemP
     while True:
         local.check_usable()
         try:
-            search = _search(core.table, request, core.log.format_level)
+            search = _search(core.table, request)
             while (page := next(search)) is None:
                 await asyncio.sleep(0)
                 local.check_usable()

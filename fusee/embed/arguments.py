@@ -13,7 +13,6 @@ from msgspec import UNSET
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
 from fusee.embed.ignored_variables import BACKUP, KEY, refuse_ignored_variables
-from fusee.embed.switches import with_hang_switch, with_switches
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
 
@@ -48,9 +47,7 @@ def resolve_config(
     if isinstance(given.get("backup"), str | os.PathLike):
         given["backup"] = BackupConfig(url=given["backup"])
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
-        config = with_build_variable(
-            with_switches(replace(source or EngineConfig(), **given), given)
-        )
+        config = with_build_variable(replace(source or EngineConfig(), **given))
         check_config(config)
         if source is None:
             is_chosen = {KEY: not lacks_key, BACKUP: BACKUP in given, CLUSTER: cluster is not None}
@@ -64,7 +61,7 @@ def resolve_config(
     from fusee.runtime.config_loader import load_config
 
     loaded = load_config(source)
-    config = with_build_variable(with_switches(replace(loaded.config, **given), given))
+    config = with_build_variable(replace(loaded.config, **given))
     check_config(config)
     loaded.report(config)
     if is_server_url(config):
@@ -154,7 +151,7 @@ def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster |
             "a replica of a cluster needs a directory, because its log must survive a restart;"
             " pass a path instead of ':memory:'"
         )
-    return with_hang_switch(cluster)
+    return cluster
 
 
 def _check_python() -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
-from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal, check_reason
+from fusee.base.run_rules import call_at_level
 from fusee.client import bulk
 from fusee.client.match import matching
 from fusee.sdk.messages import signal_of

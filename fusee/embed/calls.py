@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 from msgspec.structs import replace
 
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
-from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
+from fusee.base.run_rules import call_at_level
 from fusee.client.actor import attributed
 from fusee.client.match import matching
 from fusee.embed.completions import CompletionCalls

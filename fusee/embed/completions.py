@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.api.completion_values import encode_error, encode_value
 from fusee.api.requests import CompleteRequest, HeartbeatRequest
-from fusee.base.format_levels import call_at_level, with_exact_payloads
+from fusee.base.run_rules import call_at_level
 from fusee.record.completion_token import parse_token
 from fusee.sdk.current import encode_details
 
@@ -34,7 +34,7 @@ class CompletionCalls:
             RunHeld: The run is held, so its code cannot check the value. The token stays valid.
         """
         client, parsed = self._client(), parse_token(token)
-        payload = call_at_level(with_exact_payloads(client.format_level), encode_value, value)
+        payload = call_at_level(client.format_level, encode_value, value)
         await client.call(CompleteRequest(parsed, payload))
 
     async def fail(self, token: str, error: Exception | str) -> None:

@@ -54,7 +54,6 @@ class Limits:
 
         Raises:
             UnknownLimit: There is no such limit, or `per` or `burst` is given for a `Limit`.
-            UpgradeRequired: The group is below format level 4.
             ValueError: A number or the period is invalid, or the limit has a key.
         """
         await self._client().call(

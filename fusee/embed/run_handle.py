@@ -22,8 +22,8 @@ from fusee.api.requests import (
 )
 from fusee.base.durations import seconds
 from fusee.base.errors import RunNotFound
-from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_name
+from fusee.base.run_rules import call_at_level
 from fusee.client.actor import ACTOR, attributed
 from fusee.client.results import outcome_of, within
 from fusee.client.updates import send_update
@@ -323,7 +323,6 @@ class Run(Generic[R]):
         Raises:
             WorkflowFinished: The run has ended.
             RunNotFound: There is no such run.
-            UpgradeRequired: The group has not committed format level 4.
         """
         await self._control("cancel", reason)
 
@@ -380,8 +379,6 @@ class Run(Generic[R]):
         Raises:
             ResetRefused: The run has ended in another way, or a later start has used its ID.
             RunNotFound: There is no such run.
-            UpgradeRequired: The group has not committed format level 4, level 5 for a run past its
-                time limit, level 6 for `accept_inputs`, or level 7 for `start`.
         """
         if type(accept_inputs) is not bool:
             raise TypeError(f"accept_inputs={accept_inputs!r}: pass True or False")
@@ -429,8 +426,6 @@ class Run(Generic[R]):
             ResetRefused: The journal has no such position, the version is not registered, the
                 run is not the newest of its ID, or `new_id` is in use.
             RunNotFound: There is no such run.
-            UpgradeRequired: The group has not committed format level 4, or level 5 for a run past
-                its time limit and for `new_id`.
         """
         if new_id is not None:
             check_id(new_id, what="new ID")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
 from msgspec.structs import replace
 
 from fusee.api.run_options import RunOptions
-from fusee.base.format_levels import call_at_level, with_exact_payloads
+from fusee.base.run_rules import call_at_level
 from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
 from fusee.sdk.schedules.calendar import rules_of
 from fusee.sdk.workflow import Workflow
@@ -160,7 +160,6 @@ class Schedules:
             UnknownWorkflow: The workflow or its version is not registered; in server mode, with
                 any connected worker.
             PayloadMismatch: The arguments do not match the workflow's signature.
-            UpgradeRequired: The group has not committed format level 4, or level 8 for headers.
         """
         if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(
@@ -172,7 +171,7 @@ class Schedules:
                 options,
                 queue=workflow.queue._as_default(RunOptions(queue=options.queue)).queue,  # pyright: ignore[reportPrivateUsage]
             )
-        level = with_exact_payloads(self._engine._client().format_level)  # pyright: ignore[reportPrivateUsage]
+        level = self._engine._client().format_level  # pyright: ignore[reportPrivateUsage]
         definition = replace(
             options,
             timing=replace(options.timing, rules=rules_of(when)),
@@ -237,7 +236,6 @@ class Schedules:
 
         Raises:
             ValueError: The period is invalid, or more than 1,000 backfills would be waiting.
-            UpgradeRequired: `repeat` is set, and the group has not committed format level 8.
         """
         return (await self._client().backfill(name, start, end, overlap, repeat=repeat)).accepted
 

@@ -180,7 +180,7 @@ class PendingItems(Protocol):
     """The items that the code has written in its present turn: `streams.turn_items.TurnItems`."""
 
     def add(self, name: str, payload: bytes) -> None:
-        """Take the code's next item. Raises `StreamLimitExceeded` or `UpgradeRequired`."""
+        """Take the code's next item. Raises `StreamLimitExceeded`."""
         ...
 
     def pass_condition(self) -> None:

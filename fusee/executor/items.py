@@ -12,9 +12,10 @@ from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING
 
+from fusee.base.errors import StreamLimitExceeded
 from fusee.engine.commit_log import Pressure
 from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
-from fusee.engine.streams.writes import REFUSALS, too_much, write_items
+from fusee.engine.streams.writes import too_much, write_items
 from fusee.executor.attempt import refused_write
 from fusee.executor.item_buffer import ItemBuffer
 from fusee.io.host.wakeup import wake_loop
@@ -167,7 +168,7 @@ class ItemAppender:
                 continue
             try:
                 write_items(core, task, batch, size_bytes)
-            except REFUSALS as error:
+            except StreamLimitExceeded as error:
                 buffer.discard()
                 if may_fail:
                     self._stop_writer(items.attempt, error.with_traceback(None))

@@ -6,15 +6,11 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed
+from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed, StreamLimitExceeded
 from fusee.base.exceptions import add_note
-from fusee.base.format_levels import (
-    NEWEST_CODEC_LEVEL,
-    FormatLevel,
-    call_at_level,
-)
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
+from fusee.base.run_rules import NEWEST_RULES, RULES, call_at_level
 from fusee.engine.ops.step import fail_attempt, finish_attempt, repeat_attempt
 from fusee.engine.program import OpResult
 from fusee.engine.steps.heartbeats import record_details
@@ -48,12 +44,12 @@ class Reporter:
         if attempt.timed_since_ns is not None:
             self._end_sample(attempt, attempt.timed_since_ns)
         task, codec = attempt.task, attempt.spec.result
-        level = task.started.format_level
+        rules = RULES[task.started.format_level]
         self.encoding = attempt
         try:
-            if level < NEWEST_CODEC_LEVEL:
-                if level >= FormatLevel.EXACT_PAYLOADS:  # A new kind of result changes no replay.
-                    level = self._core.log.format_level
+            if rules is not NEWEST_RULES:
+                # A new kind of result changes no replay, once values are stored exactly.
+                level = self._core.log.format_level if rules.stores_exact_values else rules.level
                 payload, value = call_at_level(level, codec.roundtrip, value)
             else:
                 payload, value = codec.roundtrip(value)
@@ -154,11 +150,11 @@ class Reporter:
 
     def restart(self, attempt: Attempt, writer: str = "") -> bool:
         """Give readers the restart markers of a step. If they do not fit, fail it instead."""
-        from fusee.engine.streams.writes import REFUSALS, restart_step  # A late import (LI-1).
+        from fusee.engine.streams.writes import restart_step  # A late import (LI-1).
 
         try:
             restart_step(self._core, attempt.task, writer)
-        except REFUSALS as error:
+        except StreamLimitExceeded as error:
             self.fail(attempt, error.with_traceback(None), is_final=True)
             return False
         return True

@@ -99,7 +99,6 @@ class StepRunner:
         sync_steps: int,
         process_steps: int | None,
         process_settings: ProcessSettings,
-        records_errors_on_close: bool,
         on_interrupt: Callable[[BaseException], None],
         on_bug: Callable[[BaseException], None],
     ) -> None:
@@ -107,7 +106,6 @@ class StepRunner:
         self._threads = threads
         self._environment = environment
         self._async_max, self._sync_max = async_steps, sync_steps
-        self._records_errors_on_close = records_errors_on_close
         self._on_interrupt = on_interrupt
         self._on_bug = on_bug
         self._function_of: Callable[[StepSpec], Callable[..., Any]] = environment.function_of
@@ -864,7 +862,7 @@ class StepRunner:
         if not self._core.closing:
             return is_caused_by_shutdown(error) and not self._loop.is_running()
         task = attempt.task
-        may_repeat = not (task.cancel_requested or task.begun or self._records_errors_on_close)
+        may_repeat = not (task.cancel_requested or task.begun)
         return is_caused_by_shutdown(error) or (may_repeat and may_be_incidental(error))
 
     def _cancelled(self, attempt: Attempt) -> None:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.durations import instant
-from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_name
 from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
@@ -51,7 +50,7 @@ def _spec_of(codecs: Codecs, name: str = "", pool: str | None = None) -> StepSpe
     )
     spec.signature = StepSignature(spec.fn, codecs)
     spec.result = spec.signature.result_codec
-    spec._legacy = spec  # pyright: ignore[reportPrivateUsage]
+    spec._basic = spec  # pyright: ignore[reportPrivateUsage]
     return spec
 
 
@@ -86,7 +85,7 @@ class Operations:
         self._own_spec = _spec_of(self._codecs)
         self.delivered = NO_VALUE
         """The result of this turn. It needs no check if the code passes it on."""
-        self._rounds = activation.format_level < FormatLevel.MOVED_INPUTS
+        self._rounds = not activation.rules.keeps_hosted_digits
         self._workflow_named = workflow_named
         self._children: dict[int, Child[Any]] = {}
         self._exchange = exchange
@@ -217,7 +216,7 @@ class Operations:
 
     def _mark_unchecked(self, op: Op[Any]) -> None:
         activation = self._activation
-        mark_unchecked(activation.machine, op.position, activation.services.group_level())
+        mark_unchecked(activation.machine, op.position)
 
     def _message(self, command: commands.Operation) -> Op[Any]:
         if isinstance(command, commands.ChildStarted):

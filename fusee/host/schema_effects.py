@@ -16,7 +16,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from fusee.base.errors import NonDeterminism
-from fusee.base.format_levels import FormatLevel
 from fusee.host.messages import commands, events, incoming, terms
 from fusee.sdk.ops.patches import is_past_journal
 
@@ -88,7 +87,7 @@ class SchemaEffects:
         else:
             reader = self._readers.get((type(event), getattr(event, "name", None)))
         machine = self._activation.machine
-        if reader is None or machine.facts.format_level < FormatLevel.SCHEMA_EFFECTS:
+        if reader is None or not machine.rules.marks_schema_effects:
             return None
         position = machine.next_position
         self._index = index = self._index + 1 if position == self._position else 0

@@ -61,7 +61,6 @@ class HostedStepWorker:
             on_ready=self._on_ready,
             on_hung=partial(self._fail, EngineStopped(_HUNG)),
             kill_after_s=None if work.kill_after is None else seconds(work.kill_after),
-            records_errors_on_close=config.record_errors_on_close,
         )
 
     async def run(self) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import DecodeError
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.runs.run_state import AttemptState
 from fusee.engine.turns.accepted_inputs import (
     Refusal,
@@ -45,7 +44,7 @@ class StoredInputs:
 
     def _trusts_calls(self, run: RunState) -> bool:
         """Return whether an input that workflow code has passed without a mark was accepted."""
-        has_marks = self.has_checks and run.facts().format_level >= FormatLevel.UNCHECKED_INPUTS
+        has_marks = self.has_checks and run.facts().rules.marks_unchecked_inputs
         return self.is_typed or has_marks
 
     def review_hold(self, activation: Activation, check: Callable[[Raw], Raw], value: Raw) -> None:

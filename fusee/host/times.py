@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.format_levels import FormatLevel
 from fusee.journal.time_reads import OtherTimesNeeded, TimeHints, time_in
 
 if TYPE_CHECKING:
@@ -47,7 +46,7 @@ class ProgramTimes:
         activation = self._activation
         if self.is_guessing:
             recorded.now = list(activation.machine.time_reads.hints.times)
-        if recorded.now and activation.format_level >= FormatLevel.CHANGED_TIME_READS:
+        if recorded.now and activation.rules.adapts_time_reads:
             self._listed = len(recorded.now)
             activation.machine.time_reads.check_turn = self._check_turn
         return recorded
@@ -74,7 +73,7 @@ class ProgramTimes:
         activation = self._activation
         machine, draws = activation.machine, activation.draws
         history = machine.history
-        if history is not None and activation.format_level >= FormatLevel.CHANGED_TIME_READS:
+        if history is not None and activation.rules.adapts_time_reads:
             if (right := machine.time_reads.upcoming(machine, history)) is not None:
                 self._right.append(right[0])
             if right is not None and right[0] != used_us:

@@ -44,8 +44,6 @@ if TYPE_CHECKING:
     from fusee.sdk.retry import Duration, Retry
 
 POLL_S = 0.1
-POSTGRESQL_POLL_S_MAX = 1.0
-"""Programs for earlier releases may set a long `poll`, because a commit notified their relays."""
 DEFAULT_OUTBOX = "default"
 ISOLATION_LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 OUTBOX_NAMES: WeakKeyDictionary[BaseDatabase, str] = WeakKeyDictionary()
@@ -119,10 +117,7 @@ class BaseDatabase(StartView):
         if not (seconds(poll) and seconds(lease)):
             raise ValueError(f"poll={poll!r}, lease={lease!r}: both must be more than zero")
         keep_us = None if keep is None else to_us(keep)
-        poll_s = seconds(poll)
-        if self._outbox.driver.is_postgresql:
-            poll_s = min(poll_s, POSTGRESQL_POLL_S_MAX)
-        return Relay(self._outbox, engine, poll_s, seconds(lease), keep_us)
+        return Relay(self._outbox, engine, seconds(poll), seconds(lease), keep_us)
 
     def _step(self, function: Any, options: dict[str, Any], *, takes_session: bool) -> Any:
         """Return a transactional step, or without a function the decorator that makes one."""

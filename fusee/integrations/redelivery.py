@@ -8,7 +8,6 @@ can tell whether the row has arrived.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from fusee.api import requests
@@ -79,10 +78,9 @@ async def check_repeat(
             run, _ = await caller.call(requests.ShowRequest(workflow_id, newest, hides_data=True))
             if age_s < (_retention_s(registry, run.workflow, run.version) or 0):
                 return
-    with suppress(errors.UpgradeRequired):
-        ended_us = await caller.call(requests.DeletedEndRequest(workflow_id, gone))
-        if 0 < ended_us < sent_us - CLOCK_MARGIN_US:
-            return
+    ended_us = await caller.call(requests.DeletedEndRequest(workflow_id, gone))
+    if 0 < ended_us < sent_us - CLOCK_MARGIN_US:
+        return
     raise MayBeDelivered(
         "an earlier attempt may have reached a run of this ID that has been deleted since, and the"
         " engine would not recognize another. Delete the row if its work was done, and otherwise"

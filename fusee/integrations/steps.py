@@ -31,8 +31,8 @@ from fusee.base.errors import (
     PayloadError,
     StepCancelled,
 )
-from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
+from fusee.base.run_rules import call_at_level
 from fusee.engine.streams.writes import RESTART
 from fusee.executor.attempt import Attempt, StillInDoubt
 from fusee.executor.unstorable import mark_unstorable

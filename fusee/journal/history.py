@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import DELTA_RESULT_BYTES_MIN
+from fusee.base.run_rules import RULES
 from fusee.journal.control import ControlRecord, ControlState
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -93,7 +93,7 @@ if TYPE_CHECKING:
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
 _ADDRESSED = frozenset((OpKind.CHILD, OpKind.SEND, OpKind.CANCEL, OpKind.MESSAGE))
-_NOW, _CHANGED_TIME_READS = OpKind.NOW, FormatLevel.CHANGED_TIME_READS
+_NOW = OpKind.NOW
 _UPDATE, _WAIT, _SIGNAL = OpKind.UPDATE, OpKind.WAIT, Outcome.SIGNAL
 """A global is quicker to look up than an enum member."""
 
@@ -403,7 +403,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             raise DamagedJournal("a turn holds the items of a stream")
         case _:  # An `Immediate`.
             _add_operation(history, record)
-            if record.op == _NOW and history.started.format_level >= _CHANGED_TIME_READS:
+            if record.op == _NOW and RULES[history.started.format_level].adapts_time_reads:
                 history.reads[record.position] = len(history.deliveries)
 
 
@@ -498,7 +498,7 @@ def _add_completed(history: History, record: Completed) -> None:
 
 def _rank(history: History, position: int) -> None:
     is_ranked = history.scheduled[position].op != OpKind.STEP
-    if is_ranked and history.started.format_level >= FormatLevel.RANKED_RACES:
+    if is_ranked and history.started.rules.ranks_races:
         history.signals_before[position] = next(reversed(history.signals))
 
 

@@ -45,8 +45,6 @@ class ChildLimits(msgspec.Struct, frozen=True):
 
     open_children: int = OPEN_CHILDREN_MAX
     depth: int = CHILD_DEPTH_MAX
-    counts_abandoned: bool = False
-    """Whether an abandoned child is nested in its parent, like any other (CH-9)."""
 
 
 class Links:

@@ -20,7 +20,6 @@ from fusee.base.diagnostics.entry import Finding, Line
 from fusee.base.diagnostics.policy import DEFAULT_POLICY, DiagnosticHold
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, FuseeError
-from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import (
     DELTA_INPUT_BYTES_MIN,
@@ -35,6 +34,7 @@ from fusee.base.limits import (
     STEP_INPUT_BYTES_WARN,
     STREAM_BYTES,
 )
+from fusee.base.run_rules import RULES
 from fusee.journal.history import DamagedJournal, is_handled_signal
 from fusee.journal.inputs import InputCache
 from fusee.journal.skipped_inputs import FullReplayNeeded, SkippedInputs
@@ -90,8 +90,7 @@ class SlowTurn(Exception):
 Mismatch = FuseeError | DamagedJournal | FullReplayNeeded | DiagnosticHold | SlowTurn
 """Why the engine must discard a turn."""
 USUAL_LIMITS = JournalLimits()
-_STEP, _SKIPPED_INPUTS = OpKind.STEP, FormatLevel.SKIPPED_INPUTS
-_RESULT_DELTAS = FormatLevel.RESULT_DELTAS
+_STEP = OpKind.STEP
 ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
@@ -120,6 +119,7 @@ class Machine:
         "policy",
         "position",
         "refused_at",
+        "rules",
         "size_bytes",
         "skipped",
         "uses_outbox",
@@ -154,6 +154,7 @@ class Machine:
         self.refused_at = 0
         """The position that the last step whose arguments were refused would have had."""
         self.facts = facts
+        self.rules = RULES[facts.format_level]
         self.history = history
         self.now_us = now_us
         self.position = 0
@@ -227,7 +228,7 @@ class Machine:
                 delta = self._compress(position, name, data, flags)
                 if delta is not None:
                     data, flags = delta, flags | SCHEDULED_INPUT_DELTA
-                    if position != self.refused_at and self.facts.format_level >= _SKIPPED_INPUTS:
+                    if position != self.refused_at and self.rules.marks_skippable_inputs:
                         flags |= SCHEDULED_SKIPPABLE
             size_bytes = self.size_bytes + len(data)
             is_near_a_limit = position >= self._operations_warn or size_bytes >= self._bytes_warn
@@ -272,7 +273,7 @@ class Machine:
         # Code often derives an input from its own ID, which a fork has changed (RE-9).
         is_forked = history.reset is not None and position < history.reset.forked_at
         changed.add(callee, position, recorded, data, is_expected=is_forked)
-        holds = self.checks_inputs and self.facts.format_level >= FormatLevel.MOVED_INPUTS
+        holds = self.checks_inputs and self.rules.holds_moved_inputs
         if holds and changed.move is not None:
             self.mismatch = moved_input(self.facts, changed.move, self.locate(), is_new=False)
         return self.mismatch is not None
@@ -294,7 +295,7 @@ class Machine:
         changed, position = self.changed_inputs, self.next_position
         assert changed is not None
         callee, is_changed = callee_of(op, name, target), position in changed.judged()
-        is_judged = self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
+        is_judged = self.rules.holds_varying_inputs
         if is_judged and (is_changed or changed.loops.has(callee)):
             place = self.locate(), self.callers()
             changed.loops.replayed(callee, place, position, recorded if is_changed else data, data)
@@ -337,8 +338,8 @@ class Machine:
                 " that grows, or store it elsewhere and pass a reference",
             )
         checksum: Checksum = hash128
-        delta, level, out = None, self.facts.format_level, self.out
-        if level >= _RESULT_DELTAS:
+        delta, out = None, self.out
+        if self.rules.stores_result_deltas:
             # A read-only step may run although its call never commits. The next primary compares
             # the stored inputs before it takes the outcome, so their checksums must not collide.
             if not flags & SCHEDULED_READ_ONLY:
@@ -348,7 +349,7 @@ class Machine:
                 delta = make_result_delta(result.position, result.payload, data, checksum)
                 if delta is not None:
                     self._used_result = result.position
-        if len(data) < DELTA_INPUT_BYTES_MIN or level < FormatLevel.INPUT_DELTAS:
+        if len(data) < DELTA_INPUT_BYTES_MIN or not self.rules.stores_input_deltas:
             return None if delta is None else encode_delta(delta)
         if self.inputs is None:
             self.inputs = InputCache()
@@ -366,7 +367,7 @@ class Machine:
         if recorded.op != _STEP:
             return data
         is_large = recorded.flags & SCHEDULED_INPUT_DELTA or len(data) >= DELTA_INPUT_BYTES_MIN
-        if is_large and self.facts.format_level >= FormatLevel.INPUT_DELTAS:
+        if is_large and self.rules.stores_input_deltas:
             assert self.history is not None
             if self.inputs is None:
                 self.inputs = InputCache()
@@ -554,7 +555,7 @@ class Machine:
         """Set `mismatch` if another replay must show whether the changed inputs vary (J-28)."""
         if (
             self.checks_inputs
-            and self.facts.format_level >= FormatLevel.REPLAYED_INPUTS
+            and self.rules.holds_varying_inputs
             and changed.judged()
             and self.policy.action("changed-input") != "ignore"
         ):

@@ -98,7 +98,7 @@ def _limit_polling(scope_class: Any) -> None:
         polls_again = deliver(scope, *origin)
         if polls_again and origin == (scope,):
             loop = _run_loop()
-            if loop is not None and loop.runs_workflow_code and not loop.semantics.is_legacy:
+            if loop is not None and loop.runs_workflow_code and loop.semantics.rules.guards_anyio:
                 loop.limit_polling(scope, scope._cancel_handle)
         return polls_again
 
@@ -111,7 +111,7 @@ def _refuse_threads(backend_class: Any) -> None:
     @wraps(run_in_thread)
     async def run_unless_in_run(cls: Any, *args: Any, **kwargs: Any) -> Any:
         loop = _run_loop()
-        if loop is not None and not loop.semantics.is_legacy:
+        if loop is not None and loop.semantics.rules.guards_anyio:
             loop.refuse_call("a thread", "move it into ctx.step(...)")
         return await run_in_thread(cls, *args, **kwargs)
 

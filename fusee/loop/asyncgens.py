@@ -54,10 +54,10 @@ CLOSING: ContextVar[bool] = ContextVar("closing")
 class AsyncGens:
     """The unfinished async generators of one run, in order of first iteration."""
 
-    __slots__ = ("_all", "_holders", "_prune_at", "_to_close", "is_legacy", "loose")
+    __slots__ = ("_all", "_holders", "_prune_at", "_to_close", "closes_anonymous", "loose")
 
-    def __init__(self, *, is_legacy: bool) -> None:
-        self.is_legacy = is_legacy
+    def __init__(self, *, closes_anonymous: bool) -> None:
+        self.closes_anonymous = closes_anonymous
         self._holders: dict[int, ref[Any]] = {}
         """For each loose generator, by id: the code that iterates over it, initially its task."""
         self._all: dict[AsyncGeneratorType[Any, Any], Context] = {}
@@ -101,7 +101,7 @@ class AsyncGens:
         """Queue for closing the loose generators that the code no longer iterates over."""
         in_use: list[AsyncGeneratorType[Any, Any]] = []
         # In an older run, only its `async for` or a tracer can refer to a loose generator.
-        is_count_final = self.is_legacy and not is_traced()
+        is_count_final = not (self.closes_anonymous or is_traced())
         for agen in self.loose:
             if getrefcount(agen) == _refs_if_dropped():
                 self._to_close.append(agen)
@@ -220,7 +220,10 @@ class AsyncgenHooks:
         loop: Any = _get_running_loop()
         gens = getattr(loop, "run_asyncgens", None)
         if gens is not None:
-            is_unnamed = (is_loose if gens.is_legacy else is_anonymous)(box, sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
+            is_unnamed = (is_anonymous if gens.closes_anonymous else is_loose)(
+                box,
+                sys._getframe(1),  # pyright: ignore[reportPrivateUsage]
+            )
             task = current_task()
             # The run tracks only its own tasks, so it cannot close what other tasks abandon.
             gens.add(box[0], task if is_unnamed and type(task) is WorkflowTask else None)

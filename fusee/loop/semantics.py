@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from fusee.base.format_levels import FormatLevel
+from fusee.base.run_rules import NEWEST_RULES, RunRules
 
 
 class Semantics(NamedTuple):
@@ -20,19 +20,16 @@ class Semantics(NamedTuple):
 
     asyncio_version: tuple[int, int]
     """The Python whose task groups, locks, `uncancel` and `as_completed` the run sees."""
-    is_legacy: bool
-    """Whether the run keeps the rules for timers, async generators and anyio of levels 1 and 2."""
+    rules: RunRules
 
 
-CURRENT = Semantics((3, 15), is_legacy=False)
+CURRENT = Semantics((3, 15), NEWEST_RULES)
 """Journals depend on this value. Another behaviour for new runs needs a new format level."""
 
 
-def semantics_of(format_level: int, python: str) -> Semantics:
-    """Return the behaviour of a run that was started at this level and on this Python version."""
-    if format_level >= FormatLevel.RUN_SEMANTICS:
-        return CURRENT
+def semantics_of(rules: RunRules, python: str) -> Semantics:
+    """Return the behaviour of a run that has these rules, and was started on this Python."""
     version = re.match(r"(\d+)\.(\d+)", python)
-    if version is None:  # The simulator records no version.
-        return Semantics(CURRENT.asyncio_version, is_legacy=True)
-    return Semantics((int(version[1]), int(version[2])), is_legacy=True)
+    if rules.pins_asyncio or version is None:  # The simulator records no version.
+        return Semantics(CURRENT.asyncio_version, rules)
+    return Semantics((int(version[1]), int(version[2])), rules)

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
-from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.run_rules import WRITER
 from fusee.loop.asyncgens import CLOSING, AsyncGens
 from fusee.loop.current_loop import swap_current_task
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
@@ -117,7 +117,7 @@ class WorkflowLoop(IllegalCalls):
     @cached_property
     def run_asyncgens(self) -> AsyncGens:
         """The run's unfinished async generators. Created when the first one is iterated."""
-        asyncgens = AsyncGens(is_legacy=self.semantics.is_legacy)
+        asyncgens = AsyncGens(closes_anonymous=self.semantics.rules.closes_anonymous_generators)
         self.has_asyncgens, self._loose = True, asyncgens.loose
         return asyncgens
 
@@ -235,14 +235,16 @@ class WorkflowLoop(IllegalCalls):
     ) -> TimerHandle:
         """Run a callback when `time()` reaches `when`. A future time starts a durable timer."""
         due_us, now_us = self._microseconds(when), self.host.now_us()
-        if due_us <= now_us and when > now_us / 1e6 and not self.semantics.is_legacy:
+        if due_us <= now_us and when > now_us / 1e6 and self.semantics.rules.keeps_timers_pending:
             # Rounding must not make it due now: a callback that compares `time()` with `when` and
             # starts the timer again, as anyio's deadlines do, would never leave this turn.
             due_us = now_us + 1
         return self._start_timer(due_us, callback, args, context)
 
     def _microseconds(self, seconds: float) -> int:
-        if math.isnan(seconds) or (math.isinf(seconds) and self.semantics.is_legacy):
+        if math.isnan(seconds) or (
+            math.isinf(seconds) and not self.semantics.rules.keeps_timers_pending
+        ):
             raise ValueError(f"a timer of {seconds} seconds")
         return round(min(max(seconds * 1e6, 1), 2 * _LAST_DUE_US))
 
@@ -254,7 +256,7 @@ class WorkflowLoop(IllegalCalls):
         context: Context | None,
     ) -> TimerHandle:
         is_never_due = due_us > _LAST_DUE_US
-        if is_never_due and self.semantics.is_legacy:
+        if is_never_due and not self.semantics.rules.keeps_timers_pending:
             raise ValueError("a timer past the year 9999")
         when = math.inf if is_never_due else due_us / 1e6
         timer = TimerHandle(
@@ -292,7 +294,7 @@ class WorkflowLoop(IllegalCalls):
         eager_start: bool | None = None,
     ) -> WorkflowTask[T]:
         """Start a task. The run keeps it alive until it is done, even if the caller drops it."""
-        if eager_start and write_level() < FormatLevel.NEWER_VALUES:  # It may have caught this.
+        if eager_start and not WRITER.rules.accepts_eager_tasks:  # It may have caught this.
             refuse(
                 "an eager task", "this run started below format level 9, so leave out eager_start"
             )

@@ -21,6 +21,7 @@ from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.durations import LATEST_US, instant
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import LIMIT_SIZE_MAX, NAME_BYTES_MAX, PRIORITY_MAX, QUEUE_KEY_SPACE
+from fusee.base.run_rules import RULES, RunRules
 from fusee.record.attributes import Attributes, Changes, size_bytes_of
 
 
@@ -178,6 +179,11 @@ class Started(Record, frozen=True, tag=1):
     parent: OpRef | None = None
     """The call that started the run or its chain as a child. From format level 4 on (K-4)."""
     headers: ClassVar[bytes] = b""
+
+    @property
+    def rules(self) -> RunRules:
+        """The rules of the run's format level."""
+        return RULES[self.format_level]
 
     def with_headers(self, headers: bytes) -> Started:
         """Return this record with other headers, as the kind that stores them."""

@@ -305,7 +305,7 @@ class Replay:
         finally:
             unload(core, run)
         inputs, others = self._inputs_and_others()
-        policy = self._policy.of_run(run.facts().format_level, run.accepted_codes)
+        policy = self._policy.of_run(run.facts().rules, run.accepted_codes)
         for finding in (*inputs, *others):
             if policy.stops(finding.code, is_strict=finding.is_strict):
                 return Hold(detailed("diagnostic", finding.code), hold_text(finding))

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import copy
 import os
 from collections.abc import Mapping
 from datetime import timedelta
 from pathlib import Path
-
-from msgspec import structs
 
 from fusee.base.addresses import is_loopback, join_address, plain_address, split_address
 from fusee.base.durations import to_us
@@ -125,13 +122,6 @@ class Cluster:
     def tls(self) -> Tls | None:
         """Load the TLS settings, or return None without certificates. Raises `TlsRefused`."""
         return None if self.tls_files is None else Tls(self.tls_files)
-
-
-def with_hang_timeout(cluster: Cluster, limit: str | timedelta | float) -> Cluster:
-    """Return a copy of a cluster with another `hang_timeout`. Raises `ValueError`."""
-    changed = copy.copy(cluster)
-    changed.timing = structs.replace(cluster.timing, hang_ns=_timeout_ns("hang_timeout", limit))
-    return changed
 
 
 def certificate_mismatch(cluster: Cluster, tls: Tls) -> str | None:

@@ -262,7 +262,7 @@ class ServerConfig(_Table):
     )
     grace: Duration = _setting(
         types.duration(),
-        "Until an upgrade to 0.3.0 is finalized, how long a moving shard waits for its steps.",
+        "How long a worker may take to give up a moving shard, in addition to one lease period.",
         HANDOVER_GRACE_S,
     )
 
@@ -421,9 +421,6 @@ class EngineConfig(_Table):
     deploy_check_timeout: Duration = _setting(
         types.duration(0.1), "How long that check may take. It covers a sample by then.", "20s"
     )
-    record_errors_on_close: bool = _setting(
-        types.BOOLEAN, "Record a step's error during a close, and do not run the step again.", False
-    )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
         "How long code may block the event loop before a warning shows its stack.",
@@ -444,8 +441,7 @@ class EngineConfig(_Table):
     )
     child_depth: int = _setting(
         types.whole_number(1),
-        "How deeply children may be nested, including abandoned ones. If it is not set, the limit"
-        " is 64, and an abandoned child begins a new count.",
+        "How deeply children may be nested. An abandoned child begins a new count.",
         CHILD_DEPTH_MAX,
     )
     cluster: ClusterConfig | None = None

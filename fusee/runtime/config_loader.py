@@ -115,13 +115,6 @@ def keys_in_file(file: StrPath) -> set[str]:
     return {entry.setting.key for entry in _file_entries(Path(file).expanduser())}
 
 
-def read_variable(setting: Setting, text: str) -> Any:
-    """Return the checked value of one setting's variable. Raises `ConfigError`."""
-    (entry,) = _environment_entries({setting.variable: text})
-    _check_entry(entry)
-    return entry.value
-
-
 def _check_entry(entry: _Entry) -> None:
     try:
         entry.setting.check(entry.value)
@@ -131,7 +124,7 @@ def _check_entry(entry: _Entry) -> None:
 
 def load_process_config(overrides: Mapping[str, Any] | None = None) -> EngineConfig:
     """Return the few settings of a process that has no engine, and so reads no file."""
-    keys = "strict", "diagnostics", "record_errors_on_close"
+    keys = "strict", "diagnostics"
     variables = {SETTINGS[key].variable: os.environ.get(SETTINGS[key].variable, "") for key in keys}
     given = {key: value for key, value in (overrides or {}).items() if key in keys}
     return load_config(os.devnull, variables, overrides=given).config

@@ -235,7 +235,6 @@ class Runtime:
             sync_steps=self.config.sync_threads,
             process_steps=self.config.step_processes,
             process_settings=self.config,
-            records_errors_on_close=self.config.record_errors_on_close,
             on_interrupt=self._interrupted,
             on_bug=backend.node.stop,
         )

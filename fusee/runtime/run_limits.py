@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import CHILD_DEPTH_MAX
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import JournalLimits
 
@@ -19,5 +18,4 @@ def journal_limits_of(config: EngineConfig) -> JournalLimits:
 
 def child_limits_of(config: EngineConfig) -> ChildLimits:
     """Return the bounds that the settings give to the children of a run."""
-    is_set = config.child_depth is not CHILD_DEPTH_MAX
-    return ChildLimits(config.open_children, config.child_depth, counts_abandoned=is_set)
+    return ChildLimits(config.open_children, config.child_depth)

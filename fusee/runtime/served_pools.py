@@ -34,7 +34,6 @@ class ServedPools:
             chain if chain is not None and chain.of_steps else None,
             parts.runner.measure_lag,
             process_settings=None if parts.config.step_processes == 0 else parts.config,
-            records_errors_on_close=parts.config.record_errors_on_close,
             has_broker=lambda: controller.local.broker is not None,
             is_drained=None if backend.status() is None else backend.is_drained,
             is_unchecked=lambda: check is not None and bool(rank_of(check.verdict)),

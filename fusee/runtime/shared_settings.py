@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
-from fusee.base.limits import CHILD_DEPTH_MAX
 from fusee.base.replica_settings import LISTEN, MODE, NOT_SET, ReplicaSettings
 from fusee.runtime.config import BACKUP, SETTINGS
 
@@ -83,7 +82,7 @@ NOT_COMPARED = {
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
         web.roles server.socket server.share_socket server.cert_file server.key_file
         server.ca_file server.plain deploy_check deploy_check_timeout cluster.hang_timeout
-        record_errors_on_close step_process_setup
+        step_process_setup
     """,
     "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
     "It names the code of a deploy, which the replicas get one at a time.": """
@@ -118,9 +117,6 @@ def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None)
     """Return what a replica that runs workflows announces to its peers and to operators."""
     own = [key for key in COMPARED if key not in _BACKUP_KEYS]
     values = {MODE: "embedded"} | _texts(config, own) | _backup_texts(config)
-    if config.child_depth == CHILD_DEPTH_MAX:  # Their texts agree, but not their effects.
-        is_set = config.child_depth is not CHILD_DEPTH_MAX
-        values["child_depth (whether set)"] = "set" if is_set else NOT_SET
     return ReplicaSettings(
         values=values,
         key_ids=() if cipher is None else cipher.key_ids,

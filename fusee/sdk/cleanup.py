@@ -17,7 +17,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.exits import NO_TEXT, on_error
-from fusee.base.format_levels import FormatLevel
+from fusee.base.run_rules import RunRules
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.op import StepOp
 from fusee.sdk.source import wait_or_raise_site
@@ -35,10 +35,10 @@ _NAMED_MAX = 10
 class Cleanup:
     """The work that one run waits for after its main task has ended."""
 
-    def __init__(self, loop: WorkflowLoop, format_level: int, warn: Callable[[str], None]) -> None:
+    def __init__(self, loop: WorkflowLoop, rules: RunRules, warn: Callable[[str], None]) -> None:
         self._loop = loop
         self._warn = warn
-        self._is_legacy = format_level < FormatLevel.RUN_ENDS
+        self._only_waits = not rules.cancels_other_tasks
         self._has_closed_generators = False
         self._awaited: list[Future[Any]] = []
         """The cleanup that the last search found. This saves a visit of all tasks in each turn."""
@@ -59,7 +59,7 @@ class Cleanup:
     def advance(self, *, has_returned: bool = False) -> bool:
         """Take the cleanup as far as it can go in this turn. Return whether it has ended."""
         loop = self._loop
-        if self._is_legacy:
+        if self._only_waits:
             # Such a run only waits, which its code cannot see. Its journal may come from a release
             # that closes generators at this point, and cancels no task.
             if not self._has_closed_generators and self._closes_generators():

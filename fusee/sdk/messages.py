@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from fusee.base.names import check_name
-from fusee.record.codec.exact import writes_exactly
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.payload import Codec, codec_for
 
 T = TypeVar("T")
@@ -102,8 +102,8 @@ class Signal(Generic[T]):
 
     def encode(self, value: T, /) -> bytes:
         """Return the payload of a value. Raises `EncodeError`, `PayloadTooLarge`."""
-        if not writes_exactly():
-            self.codec.check_legacy()
+        if not WRITER.rules.accepts_wider_types:
+            self.codec.check_basic()
         return self.codec.encode(value)
 
     def decode(self, payload: bytes, /) -> T:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.format_levels import FormatLevel
-
 if TYPE_CHECKING:
     from fusee.engine.runs.run_state import RunState
     from fusee.journal.machine import Machine
@@ -18,5 +16,5 @@ def executes_new_code(run: RunState, machine: Machine) -> bool:
     """
     if not machine.replaying:
         return run.is_open
-    is_checked = machine.facts.format_level >= FormatLevel.CHECKED_CODE
+    is_checked = machine.rules.has_checked_code
     return is_checked and run.has_new_build and run.is_open

@@ -10,7 +10,7 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
-from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel, call_at_level
+from fusee.base.run_rules import NEWEST_RULES, RunRules, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.engine.steps.step_task import OnCancel
 from fusee.journal.texts import operation_text
@@ -45,7 +45,7 @@ class OpOwner(PythonReceiver, Protocol):
     """The activation that an operation belongs to."""
 
     loop: WorkflowLoop
-    format_level: int
+    rules: RunRules
     run_state: RunState
 
     def op_cancelled(self, op: Op[Any]) -> None:
@@ -152,11 +152,9 @@ class Op(OperationFuture[T]):
     def read_signal(self, payload: bytes) -> Any:
         """Decode the payload of a signal for this wait. Raises `DecodeError`."""
         assert self.codec is not None, "a wait must have a codec"
-        level = self.owner.format_level
-        if (
-            level < NEWEST_CODEC_LEVEL
-        ):  # The engine calls this between turns, but a replay within one.
-            return call_at_level(level, self.codec.decode, payload)
+        if (rules := self.owner.rules) is not NEWEST_RULES:
+            # The engine calls this between turns, but a replay within one.
+            return call_at_level(rules.level, self.codec.decode, payload)
         return self.codec.decode(payload)
 
     def finish_yield(self) -> None:
@@ -236,7 +234,7 @@ class Op(OperationFuture[T]):
             value = self.codec.decode(arrival.payload)
         except DecodeError:
             is_none = not arrival.payload and self.kind is STEP
-            if is_none and self.owner.format_level >= FormatLevel.ADDED_RESULTS:
+            if is_none and self.owner.rules.accepts_added_results:
                 return False, None  # A deploy has given the step a result (J-24).
             if arrival.outcome is not Outcome.SIGNAL:
                 return False, self.codec.decode_stored(arrival.payload)
@@ -270,7 +268,7 @@ class WaitOp(Op[T]):
             self.signal_number = arrival.number
             if not is_awaited:
                 self.unseen.numbers.add(arrival.number)
-                if self._had_waiter and self.owner.format_level >= FormatLevel.RANKED_RACES:
+                if self._had_waiter and self.owner.rules.ranks_races:
                     self._report_if_forgotten()
 
     def _report_if_forgotten(self) -> None:

@@ -6,7 +6,6 @@ from traceback import walk_tb
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import NonDeterminism
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.program import SHARED_OBJECT_HINT
 from fusee.loop.refusals import REFUSAL, wrong_loop_error
 from fusee.loop.shared_objects import awaited_frames, task_in_shared_wait, woken_task
@@ -28,7 +27,7 @@ def shared_wait_site(loop: WorkflowLoop) -> str | None:
 def hold_for_refusals(errors: list[dict[str, Any]], machine: Machine) -> list[dict[str, Any]]:
     """Hold the run if a refused wait has ended any of its tasks. Return the loop's other errors."""
     # An older run may have gone on without that task, and its replay must do the same.
-    if not machine.replaying or machine.facts.format_level >= FormatLevel.REFUSED_WAITS:
+    if not machine.replaying or machine.rules.refuses_shared_waits:
         for entry in errors:
             if REFUSAL in entry:
                 machine.mismatch = machine.mismatch or refused_wait(entry[REFUSAL], machine)

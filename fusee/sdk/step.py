@@ -26,8 +26,8 @@ from fusee.engine.steps.step_task import OnCancel
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.signature import (
+    BasicSignature,
     CallSignature,
-    LegacySignature,
     layers_of,
     name_of,
     step_signature,
@@ -88,8 +88,8 @@ class _Declaration(msgspec.Struct, frozen=True):
 
     options: StepOptions = NO_OPTIONS
     in_process: bool = False
-    is_legacy: bool = True
-    """False if it stands above `@staticmethod` or `@classmethod`; see `_legacy_options`."""
+    is_innermost: bool = True
+    """False if it stands above `@staticmethod` or `@classmethod`; see `_innermost_options`."""
 
 
 def make_options(
@@ -424,7 +424,7 @@ class StepSpec:
     """Everything about a step function that does not change between calls."""
 
     __slots__ = (
-        "_legacy",
+        "_basic",
         "at_most_once",
         "database",
         "fn",
@@ -445,7 +445,7 @@ class StepSpec:
         "timeout_s",
     )
 
-    def __init__(self, fn: Callable[..., Any], *, is_legacy: bool = False) -> None:
+    def __init__(self, fn: Callable[..., Any], *, is_basic: bool = False) -> None:
         self.fn = fn
         own_name = check_name(name_of(fn), what="step name")
         self.is_elsewhere = isinstance(fn, remote_step)
@@ -458,7 +458,7 @@ class StepSpec:
         self.target: Callable[..., Any] = fn if unwrap is None else unwrap(fn)
         """The function that an attempt calls."""
         declared = _resolve_declaration(fn)
-        options = _legacy_options(fn) if is_legacy else declared.options
+        options = _innermost_options(fn) if is_basic else declared.options
         self.in_process = declared.in_process
         """Whether the function runs in a step process."""
         if self.in_process:
@@ -476,15 +476,15 @@ class StepSpec:
         self.at_most_once = bool(declared.options.at_most_once)
         self.read_only = bool(options.read_only)
         self.on_cancel: OnCancel = options.on_cancel or "wait"
-        self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)
+        self.signature = BasicSignature(fn) if is_basic else _signature_of(fn)
         self.result: Codec = self.signature.result_codec
-        self._legacy: StepSpec | None = None
+        self._basic: StepSpec | None = None
 
-    def legacy(self) -> StepSpec:
+    def basic(self) -> StepSpec:
         """Return the spec for runs that started below format level 3. Raises `EncodeError`."""
-        if self._legacy is None:
-            self._legacy = StepSpec(self.fn, is_legacy=True)
-        return self._legacy
+        if self._basic is None:
+            self._basic = StepSpec(self.fn, is_basic=True)
+        return self._basic
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
         """Pickle and copy as None: a partial or a wrapper that caches its spec stays picklable."""
@@ -538,13 +538,13 @@ def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
     return _Declaration(options, in_process)
 
 
-def _legacy_options(fn: Callable[..., Any]) -> StepOptions:
+def _innermost_options(fn: Callable[..., Any]) -> StepOptions:
     """Return the options without those on a partial, on `__call__` or above `@staticmethod`.
 
     Format levels 1 and 2 ignore those, and their runs must replay unchanged.
     """
     declared = _declaration_of(_innermost(fn))
-    return declared.options if declared is not None and declared.is_legacy else NO_OPTIONS
+    return declared.options if declared is not None and declared.is_innermost else NO_OPTIONS
 
 
 def _is_plain_object(fn: Any) -> bool:

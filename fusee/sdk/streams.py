@@ -6,9 +6,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from fusee.base.errors import FuseeError
-from fusee.base.format_levels import call_at_level, with_exact_payloads
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import Codec, codec_for
 from fusee.sdk.context import current_context
 from fusee.sdk.current import CURRENT
@@ -122,7 +122,7 @@ def _write_in_turn[T](activation: Activation, stream: Stream[T], value: T) -> No
             recorded = history.written[1]
         activation.items = activation.services.begin_items(run, recorded)
     try:
-        level = with_exact_payloads(activation.services.group_level())
+        level = activation.services.group_level()
         activation.items.add(stream.name, call_at_level(level, stream.codec.encode, value))
     except FuseeError as error:
         # The code must not catch it: a replay of the turn would not raise it again.

@@ -264,7 +264,6 @@ class ServerHandlers:
 
     async def _stored_calls(self, request: requests.Request[Any]) -> StoredCalls:
         """Return the stored calls once this primary has read those of its predecessor."""
-        request.check_level(self._local.format_level)
         reign = self._reign()
         await reign.stored.loaded.wait()
         await self._local.admit()
@@ -304,7 +303,6 @@ class ServerHandlers:
         return found
 
     async def _change_fleet(self, request: requests.ChangeFleetRequest) -> bool:
-        request.check_level(self._local.format_level)
         async with self._fleet_lock:
             await self._local.admit()
             change, name = FleetChange(self._reign), request.fleet

@@ -385,7 +385,7 @@ class Reign:
                 raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
             session.has_joined = True
             LOGGER.info("worker %s of release %s has joined", session.name, session.version)
-            self._slow_workers.on_joined(session, self._core.log.format_level)
+            self._slow_workers.on_joined(session)
             self.queues.on_joined(session)
             if self.fleets.is_divided and not session.fleet.is_staffed:
                 self._fleets_started += 1

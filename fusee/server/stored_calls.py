@@ -26,7 +26,7 @@ from fusee.api.requests import ExecuteStoredRequest, StoredOutcome
 from fusee.base.checksum import shard_of
 from fusee.base.durations import instant
 from fusee.base.errors import KeyMissing, Overloaded, RunStoreDamaged
-from fusee.base.format_levels import FormatLevel
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
 from fusee.base.worker_report import StuckCalls
@@ -68,7 +68,6 @@ LOADED_MAX = 500
 PAUSE_NS_MIN, PAUSE_NS_MAX = 1_000_000_000, 60_000_000_000
 STUCK_NS = 60_000_000_000
 """A call that has failed for less than this may only be waiting for the end of a deploy."""
-_LEVEL = FormatLevel.STORED_CALLS
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -268,7 +267,7 @@ class StoredCalls:
 
     def _append_waiting(self, call: CallStored, others: list[tuple[str, bytes]]) -> Ticket:
         last = self._log.last_ordinal(WAITING_CALLS_ID)
-        (group,) = hidden_groups(WAITING_CALLS_ID, last, [call], [], _LEVEL)
+        (group,) = hidden_groups(WAITING_CALLS_ID, last, [call], [], OLDEST_LEVEL)
         ticket = self._log.append_own_groups([(WAITING_CALLS_ID, group), *others])
         self._count(1, len(call.call))
         stored = call.workflow_id, _entry_of(last + 1, call), call.lane
@@ -451,7 +450,12 @@ class StoredCalls:
             kept = replace(call, at_us=self._core.log.now_us(), refusal=refusal)
             oldest = [last + 1 - REFUSED_MAX] if last >= REFUSED_MAX else []
             added = hidden_groups(
-                REFUSED_CALLS_ID, last, [kept], oldest, _LEVEL, retention_s=REFUSED_RETENTION_S
+                REFUSED_CALLS_ID,
+                last,
+                [kept],
+                oldest,
+                OLDEST_LEVEL,
+                retention_s=REFUSED_RETENTION_S,
             )
             ticket = self._log.append_own_groups(
                 groups + [(REFUSED_CALLS_ID, one) for one in added]

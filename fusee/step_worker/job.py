@@ -55,8 +55,6 @@ _read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 class Job(ObservedStep):
     """One attempt on this step worker, and what `current_step()` returns to its function."""
 
-    records_errors_on_close = False
-    """The step worker's setting `record_errors_on_close`."""
     is_undecodable = False
     """Whether the function was not called, because its input cannot be decoded."""
     uses_http = True
@@ -192,7 +190,7 @@ def outcome_of(
 
 def raised(job: Job, error: BaseException, *, is_final: bool = False) -> bytes:
     """Return the outcome of a function that has raised an error. It may not count (DR-11)."""
-    job.saw_stop |= job.is_closing and not job.records_errors_on_close and may_be_incidental(error)
+    job.saw_stop |= job.is_closing and may_be_incidental(error)
     return outcome_of(job, error=error, is_final=is_final)
 
 

@@ -62,7 +62,6 @@ class ServingEngine(NamedTuple):
     measure_lag: MeasureLag | None
     process_settings: ProcessSettings | None
     """None if steps with `process=True` run in threads, as in a simulation."""
-    records_errors_on_close: bool
     has_broker: Callable[[], bool]
     """Returns whether the broker is in this process, and so ends with it."""
     is_drained: Callable[[], bool] | None
@@ -259,7 +258,6 @@ class ServedWorker:
             self._warn(error)
             self._paused_until_s = self._loop.time() + UNREADABLE_S
             job = ServedJob(token, StepCall("", "", token, 0), None, on_beat)
-        job.records_errors_on_close = self._engine.records_errors_on_close
         self._jobs[token] = job
         job.items = TaskItemSender(
             partial(self._write, job), job.send_details, self._spawn, self._wake

@@ -88,7 +88,6 @@ class StepWorker:
         on_ready: Callable[[], None] = lambda: None,
         on_hung: Callable[[], None] = lambda: None,
         kill_after_s: float | None = None,
-        records_errors_on_close: bool = False,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
         self._declined: dict[str, float] = {}
@@ -99,7 +98,6 @@ class StepWorker:
         self._on_failure = on_failure
         self._on_ready = on_ready
         self._on_hung = on_hung
-        self._records_errors_on_close = records_errors_on_close
         self._hung = HungFunctions(slots, kill_after_s)
         self._slots = self._free = slots
         self._name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
@@ -293,7 +291,6 @@ class StepWorker:
     def _fill_slot(self, connection: Connection) -> None:
         while (job := self._queue.get()) is not None:
             while job is not None:
-                job.records_errors_on_close = self._records_errors_on_close
                 items = ItemSender(partial(self._write, connection, job), job.send_details)
                 job.items = items
                 outcome = Context().run(self._run, job)

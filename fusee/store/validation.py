@@ -19,6 +19,7 @@ from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.errors import DirectoryRefused
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
+from fusee.migration.run_store import add_columns, add_tables
 from fusee.store import derived
 from fusee.store.database import Database
 from fusee.store.location import MemoryLocation
@@ -37,8 +38,6 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 FOUND_DAMAGED = "it was found damaged"
-_HAS_ITEM_TABLES = "SELECT 1 FROM sqlite_master WHERE name IN ('streams', 'item_pieces')"
-_HAS_GONE_COLUMN = "SELECT 1 FROM pragma_table_info('gone') WHERE name = ?"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
 
 
@@ -145,20 +144,17 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
     connection = place.connect()
     try:
         state = _check(connection, group_id, base_op)
-        if not connection.execute(_HAS_ITEM_TABLES).fetchall():
-            connection.executescript(f"BEGIN IMMEDIATE; {ITEM_TABLES} COMMIT")
-        for column in (GONE_END, GONE_REQUESTS):
-            if not connection.execute(_HAS_GONE_COLUMN, column.split()[:1]).fetchall():
-                connection.execute(f"ALTER TABLE gone ADD COLUMN {column}")
+        add_tables(connection, "streams", ITEM_TABLES)
+        add_columns(connection, "gone", (GONE_END, GONE_REQUESTS))
         if not derived.is_current(connection, state.applied_op):
-            _migrate(place, connection, state, base_op)
+            _index_again(place, connection, state, base_op)
         return Database(connection, state, _file_op(connection))
     except BaseException:
         connection.close()
         raise
 
 
-def _migrate(
+def _index_again(
     place: DatabaseLocation, connection: sqlite3.Connection, state: StoreState, base_op: int
 ) -> None:
     """Rebuild the derived tables if another release wrote them (RS-34), or they are wrong."""

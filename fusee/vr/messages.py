@@ -224,9 +224,9 @@ class Introduction(Message, frozen=True, tag=14):
     readable_level: int = INITIAL_LEVEL
     """The newest format level that the sender reads (K-4)."""
     silence_ns: int = 0
-    """The sender's configured silence timeout (N-15); 0 from the first release."""
+    """The sender's configured silence timeout (N-15)."""
     settings: ReplicaSettings | None = None
-    """The sender's configuration (AD-21); None from a release that reads less than level 6."""
+    """The sender's configuration (AD-21)."""
 
 
 class Ping(Message, frozen=True, tag=15):

@@ -33,6 +33,7 @@ from fusee.wire.member_table import is_table
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+
 GRACE_MS_MAX = 3_600_000
 """The longest grace period of a handover. It is limited because all runs wait meanwhile."""
 Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]

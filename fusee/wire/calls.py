@@ -33,7 +33,7 @@ class CallStruct(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class StartMessage(CallStruct, frozen=True):
-    """A signal or an update that goes with a start. Needs format level 4 (K-4)."""
+    """A signal or an update that goes with a start."""
 
     is_update: bool
     name: Name
@@ -80,15 +80,15 @@ class StepOutcome(CallStruct, frozen=True):
     retry: NextAttempt | None = None
     """Set if the attempt failed and will be retried."""
     is_heartbeat: bool = False
-    """The function still runs, and `payload` has its heartbeat details. From format level 5 on."""
+    """The function still runs, and `payload` has its heartbeat details."""
     writer: Name = ""
-    """The token of the call, if it has written to streams. From format level 5 on."""
+    """The token of the call, if it has written to streams."""
     written: Annotated[int, Meta(ge=0)] = 0
     """How many items the call has written before this message."""
     has_items: bool = False
     """The function still runs, and `payload` has its next items, each with its stream's name."""
     stall: Stall | None = None
-    """Set if this is no outcome, but says that the function ran then. From format level 6 on."""
+    """Set if this is no outcome, but says that the function ran then."""
 
 
 # ---------------------------------------------------------------- replies
@@ -176,7 +176,7 @@ class StepPoll(CallStruct, frozen=True):
     is_closing: bool = False
     """The step worker wants its waiting polls to be answered now."""
     is_unchecked: bool = False
-    """Its process has not passed its deploy check (RP-20). Older releases skip this field."""
+    """Its process has not passed its deploy check (RP-20)."""
 
 
 class StepPollReply(CallStruct, frozen=True):
@@ -188,7 +188,7 @@ class StepPollReply(CallStruct, frozen=True):
     stop: list[str]
     status: FinishStatus
     ended: list[str] = []
-    """The tokens in `stop` whose outcome would be refused. Older releases skip this field."""
+    """The tokens in `stop` whose outcome would be refused."""
     harmless: list[str] = []
     """Those in `ended` whose functions keep no other attempt waiting. The same holds for it."""
 

@@ -83,8 +83,6 @@ class EndReason(StrEnum):
     """The server serves an application of another name. Trying again does not help."""
     FLEET_REFUSED = "fleet_refused"
     """The server cannot have the worker's fleet. Trying again does not help."""
-    UPGRADE_REQUIRED = "upgrade_required"
-    """The group has not committed the format level of server mode."""
     NOT_PRIMARY = "not_primary"
     CLOSING = "closing"
     TOO_MANY_CONNECTIONS = "too_many_connections"
@@ -153,7 +151,7 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     application: Text = ""
     """The name of its application, if it has one (SV-24)."""
     fleet: Text = ""
-    """The fleet of a worker, unless that is the default one. From format level 8 on."""
+    """The fleet of a worker, unless that is the default one."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):
@@ -186,7 +184,7 @@ class ServerState(Message, frozen=True, tag="state"):
 
 
 class Homes(Message, frozen=True, tag="homes"):
-    """Tells a worker which fleet runs each workflow (FL-1). From format level 8 on.
+    """Tells a worker which fleet runs each workflow (FL-1).
 
     A session begins without fleets, and each message replaces the previous one.
     """
@@ -220,12 +218,10 @@ class WorkerWelcome(Message, frozen=True, tag="worker_welcome"):
     stamp: int
     """The value for the first `Heartbeat.stamp`."""
     state: ServerState
-    knows_hosts: bool = False
-    """The server reads `WorkerHello.is_host`."""
-    knows_deploy_checks: bool = False
-    """The server reads `DeployChecked` and `AskSurvey`."""
-    knows_fleets: bool = False
-    """The server reads `WorkerHello.fleet`."""
+    knows_hosts: bool = True
+    knows_deploy_checks: bool = True
+    knows_fleets: bool = True
+    """Only a worker of the previous release reads these three."""
 
 
 class SessionEnd(Message, frozen=True, tag="end"):
@@ -272,7 +268,7 @@ class Heartbeat(Message, frozen=True, tag="heartbeat"):
     stamp: Count
     """The stamp of the last `HeartbeatAck` or welcome. It shows that the worker reads."""
     diagnostics: Annotated[list[Tally], Meta(max_length=RECENT_MAX)] = []
-    """Those about runs since the last heartbeat, for the overview. An older server skips them."""
+    """Those about runs since the last heartbeat, for the overview."""
 
 
 class HeartbeatAck(Message, frozen=True, tag="heartbeat_ack"):
@@ -397,9 +393,9 @@ class RunData(Message, frozen=True):
     """The run is closed, and its outbox still has messages (OB-4)."""
     journal: bytes
     streams: StreamTotals | None = None
-    """The totals of an open run that has items. From format level 5 on."""
+    """The totals of an open run that has items."""
     is_superseded: bool = False
-    """The run's reset or retry was deleted (CN-4). From format level 6 on."""
+    """The run's reset or retry was deleted (CN-4)."""
 
 
 class IdState(Message, frozen=True):
@@ -608,7 +604,7 @@ class ReturnPermits(Message, frozen=True, tag="return_permits"):
     number: Number
 
 
-# ---------------------------------------------------------------- queues, from format level 5 on
+# ---------------------------------------------------------------- queues
 
 
 class DeclareQueues(Message, frozen=True, tag="declare_queues"):
@@ -631,7 +627,7 @@ class Admit(Message, frozen=True, tag="admit"):
     order: Count
     state: IdState | None
     lender: str = ""
-    """See `SlotLent`. From format level 7 on."""
+    """See `SlotLent`."""
 
 
 class KeepSlot(Message, frozen=True, tag="keep_slot"):

@@ -216,7 +216,7 @@ class WorkerController:
         self._parts.remote_versions.replace(())
         self._on_homes(messages.Homes(None))
         if self._check is not None:
-            self._check.begin_session(welcome)
+            self._check.begin_session()
         self._declare()
         self.router.retry_waiting()
 

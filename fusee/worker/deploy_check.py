@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from fusee.base.deploy_verdict import DeployVerdict
     from fusee.base.run_survey import RunKey, Survey
     from fusee.replay.deploy_check import DeployCheck
-    from fusee.wire.worker_messages import Found, Surveyed, WaiveCheck, WorkerWelcome
+    from fusee.wire.worker_messages import Found, Surveyed, WaiveCheck
     from fusee.worker.link import ServerLink
     from fusee.worker.run_index import RemoteIndex
 
@@ -40,8 +40,7 @@ class WorkerCheck:
         self._index = index
         self._on_passed = on_passed
         self._task: asyncio.Task[None] | None = None
-        self._is_heard = False
-        """Whether the server of the present session reads verdicts."""
+        self._has_had_session = False
         check.on_verdict = self._report
 
     @property
@@ -49,22 +48,14 @@ class WorkerCheck:
         """Whether the worker may get work although others could take it."""
         return not self._check.verdict.rank
 
-    def begin_session(self, welcome: WorkerWelcome) -> None:
+    def begin_session(self) -> None:
         """Report the verdict, and go on checking. Call it before the first heartbeat."""
-        self._is_heard = welcome.knows_deploy_checks
-        if not (self._is_heard or self.has_passed):
-            LOGGER.diagnose(
-                "deploy-check-incomplete",
-                "the deploy check is skipped, because a server of release %s gives shards to every"
-                " worker; upgrade the server before its workers",
-                welcome.version,
-            )
-            self._check.waive(DeployState.SKIPPED)
+        self._has_had_session = True
         self._report(self._check.verdict)
         self._resume()
 
     def _resume(self) -> None:
-        if self._is_heard:
+        if self._has_had_session:
             work = self._find_unreadable() if self.has_passed else self._check.until_passed(self)
             self._task = asyncio.create_task(work, context=Context())
 
@@ -88,7 +79,7 @@ class WorkerCheck:
     def _report(self, verdict: DeployVerdict) -> None:
         if not verdict.rank:
             self._on_passed()
-        if self._is_heard:
+        if self._has_had_session:
             self._send()
 
     def _send(self) -> None:

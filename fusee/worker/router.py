@@ -162,28 +162,30 @@ class WorkerRouter(RetryingCaller):
         if core.fleets is not None and len(parts := _by_id(request)) > 1:
             await self._forward_all(parts, until_s)
             return cast("T", None)
-        sent = request.at_level(core.log.format_level)
-        code = sent.needed_code
-        send = partial(self._send, Call(0, workflow_id, b"", code, sent.copied_id), until_s is None)
-        if isinstance(reading := cast("object", sent), ReadItemsRequest):
+        request.check_level(core.log.format_level)
+        code = request.needed_code
+        send = partial(
+            self._send, Call(0, workflow_id, b"", code, request.copied_id), until_s is None
+        )
+        if isinstance(reading := cast("object", request), ReadItemsRequest):
             reply = value_of(await send(replace(reading, is_stored=True)))
             return cast("T", opened(reading.result_of(reply), core.table, reading))
         if workflow_id is None and code is None:  # These are for the server, and have no user data.
-            return request.result_of(value_of(await send(sent)))
+            return request.result_of(value_of(await send(request)))
         try:
-            return request.result_of(await forward(core, sent, send))
+            return request.result_of(await forward(core, request, send))
         except _Returned as returned:
             retry = returned.retry
-            if retry.fleet and type(sent) is MessagesRequest:
+            if retry.fleet and type(request) is MessagesRequest:
                 raise FleetUnavailable(retry.fleet) from None
             if retry.is_unknown:
                 raise UnknownWorkflow(retry.text) from None
             # A caller that has the key must not get a description with its data left out.
-            traits = sent.traits
+            traits = request.traits
             is_for_server = traits.executor == "owner_or_server" and traits.user_data != "optional"
             if core.table.codec.cipher is None or not (retry.is_vacant and is_for_server):
                 raise
-        return request.result_of(await _send_without_key(sent, send))
+        return request.result_of(await _send_without_key(request, send))
 
     async def _forward_all(self, requests: list[OutcomesRequest], until_s: float | None) -> None:
         """Send requests side by side, so that a fleet without workers delays no other."""

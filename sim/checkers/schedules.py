@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from fusee.base.durations import instant_us
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import (
     ChildScheduled,
     Closed,
@@ -124,7 +123,7 @@ class _Checker:
 
     def _read_schedule(self, name: str, record: AnyRecord) -> None:
         match record:
-            case Started() if record.format_level >= FormatLevel.SCHEDULE_BACKFILLS:
+            case Started() if record.format_level >= 5:
                 self._at_level_5.add(name)
             case Patched():
                 self._at_level_5.add(name)

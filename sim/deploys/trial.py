@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee import Cron
 from fusee.base.deploy_verdict import DeployState
 from fusee.base.errors import FuseeError
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.segment import SegmentSizes
 from fusee.server.leases import LeaseTiming
 from fusee.testing.world.world import SMALL, Settings
@@ -182,7 +182,7 @@ class DeployTrial:
             await self.world.sleep(0 if plan.arrival == "lag" else FILLER_S)
         await self._place_orders(runners[first], range(EARLY_ORDERS, ORDERS))
         await self.world.sleep(PASS_S + 1)  # The orders are parked by then.
-        is_remembered = plan.format_level >= FormatLevel.SERVED_BUILDS
+        is_remembered = plan.format_level >= 8
         self._checker.remembers_old = is_remembered and plan.build in BAD_BUILDS
         for machine in new:
             machine.check_limit_s = plan.limit_s
@@ -317,7 +317,7 @@ class DeployTrial:
         await self.world.sleep(PASS_S)
         if (states := set(map(_state_of, new))) != {DeployState.ACCEPTED}:
             self._blame(f"an accepted build has the verdicts {states}")
-        is_remembered = self._plan.format_level >= FormatLevel.SERVED_BUILDS
+        is_remembered = self._plan.format_level >= 8
         if is_remembered and self._plan.build in CHANGED_INPUTS:
             await self._deploy_same_code(new)
 

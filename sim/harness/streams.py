@@ -16,7 +16,6 @@ import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.format_levels import FormatLevel
 from sim.checkers.streams import Cursor
 from sim.levels import cluster, full, server, streams, streams_cluster, streams_server
 from sim.scenarios import ScenarioFailed
@@ -121,7 +120,7 @@ class OldStreamHarness(StreamHarness):
 
     def __init__(self) -> None:
         super().__init__()
-        self.world.settings = replace(self.world.settings, format_level=FormatLevel.STREAMS)
+        self.world.settings = replace(self.world.settings, format_level=5)
 
 
 class StreamClusterHarness(StreamHarness):

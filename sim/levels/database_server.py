@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import server
 from sim.levels.database_cluster import LIFE_S
 from sim.levels.model_server import LEFT_OUT
@@ -30,7 +29,7 @@ class Seed(server.Seed):
     """One seed of this level."""
 
     def __init__(self, seed: int, options: Options) -> None:
-        workload = database.DatabaseWorkload(seed, options.without, FormatLevel.SERVER_MODE)
+        workload = database.DatabaseWorkload(seed, options.without, 4)
         self.workload = workload
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, workload.keys, workload.first_level)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import model_cluster, server
 from sim.levels.server import Options
 from sim.model import workload
@@ -29,7 +28,7 @@ class Seed(server.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         self.workload = workload.ModelWorkload(
-            seed, options.without, model_cluster.LONG_MS, lowest_level=FormatLevel.SERVER_MODE
+            seed, options.without, model_cluster.LONG_MS, lowest_level=4
         )
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, self.workload.keys, self.workload.first_level)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import queues_cluster, server
 from sim.levels.model_server import LEFT_OUT
 from sim.levels.server import Options
@@ -38,6 +37,6 @@ class Seed(server.Seed, queues_cluster.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     options = options or Options()
-    level = first_level(seed, options.without, FormatLevel.SERVER_MODE)
+    level = first_level(seed, options.without, 4)
     options = replace(options, without=options.without | LEFT_OUT)
     return Seed(seed, options, format_level=level).run()

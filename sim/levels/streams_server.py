@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import server, streams_cluster
 from sim.levels.model_server import LEFT_OUT
 from sim.levels.server import Options
@@ -30,7 +29,7 @@ class Seed(server.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         workload = self.workload = streams.StreamWorkload(
-            seed, options.without, streams_cluster.LIFE_S, FormatLevel.SERVER_MODE
+            seed, options.without, streams_cluster.LIFE_S, 4
         )
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, workload.keys, workload.first_level)

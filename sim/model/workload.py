@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import fusee.engine.commands.fork
 import fusee.engine.steps.broker
 import fusee.executor.pools  # noqa: F401
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.encryption.keys import cipher_of
 from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
@@ -53,7 +53,7 @@ class ModelWorkload:
         self.counts: Counter[str] = Counter()
         """How often the seed reached each coverage mark."""
         self.first_level = upgrade.first_level(seed, without, lowest_level)
-        may_encrypt = ENCRYPTION not in without and self.first_level >= FormatLevel.ENCRYPTION
+        may_encrypt = ENCRYPTION not in without and self.first_level >= 4
         self.keys = (TEST_KEY,) if seed % 4 == 3 and may_encrypt else ()
         self._seed = seed
         self._without = without

@@ -20,7 +20,6 @@ import fusee.engine.queues.runs  # An engine would import these only during a se
 import fusee.sdk.schedules.workflow_v1
 from fusee import Context, Every, Queue, Signal
 from fusee.base.errors import FuseeError, Overloaded, UpgradeRequired
-from fusee.base.format_levels import FormatLevel
 from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import Status
 from fusee.testing.world.outcome import Stuck
@@ -56,7 +55,7 @@ UPGRADED: Final = Signal[None]("upgraded")
 
 def keys_at(seed: int, format_level: int) -> tuple[bytes, ...]:
     """Return the keys of a seed that begins at this level."""
-    return keys_of(seed) if format_level >= FormatLevel.ENCRYPTION else ()
+    return keys_of(seed) if format_level >= 4 else ()
 
 
 async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:

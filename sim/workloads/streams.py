@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import fusee.client.streams  # noqa: F401 - a planted bug needs its module loaded
 from fusee.base.errors import FuseeError, RunNotFound, WorkflowFinished
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import MIB
 from fusee.executor.items import CROWD
 from fusee.io.encryption.keys import cipher_of
@@ -227,7 +227,7 @@ class StreamWorkload:
             first = [["upgraded", None]] if workflow_id != ids[-1] else [["say", "too early"]]
             await self.start(workflow_id, first + self._program())
         await self._gateway.sleep(self._seconds())
-        if self._ledger.facts.entries and self.first_level < FormatLevel.STREAMS:
+        if self._ledger.facts.entries and self.first_level < 5:
             self._ledger.blame(f"items were stored at format level {self.first_level} (K-4)")
         await self.upgrade()
         for workflow_id in ids:

@@ -15,7 +15,6 @@ from fusee.wire.admin_messages import GetStatus
 from tests.support.apps.order_replica import STEPS
 from tests.support.groups.clusters import NAMES, free_addresses
 from tests.support.groups.order_group import order_group
-from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -142,24 +141,3 @@ def test_a_copy_beside_its_original_gets_no_address_and_no_vote(group, tmp_path)
     assert recorded(group) == group.addresses
     status = asyncio.run(ask(elsewhere["a"], GetStatus(), timeout_s=60))
     assert [peer.heard_ms for peer in status.peers] == [None, None]
-
-
-def test_no_address_changes_while_a_replica_runs_the_last_release(group, tmp_path):
-    release = unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE)
-    create(group, c=release_environment(release))
-    group.kill("a")
-    pairs = renumber(group, "a")
-    group.start("a")
-    group.until_healthy()
-
-    refused = group.command("set-address", *pairs)
-
-    assert refused.exit_code == 5
-    assert "c runs a release that cannot change addresses" in refused.stderr
-
-    # The upgrade of that replica suffices: the group may have no quorum to finalize with.
-    group.kill("c")
-    group.start("c")
-    group.until(lambda: group.command("set-address", *pairs).exit_code == 0)
-    assert recorded(group) == group.addresses
-    assert group.document("upgrade")["format_level"] == 5

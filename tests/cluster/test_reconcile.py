@@ -15,7 +15,7 @@ from fusee.cli.target.group import GroupTarget
 from fusee.wire.admin_messages import GetStatus
 from tests.support.apps.order_replica import STEPS
 from tests.support.groups.order_group import HANG_S, order_group
-from tests.support.release import FIVE_LANGUAGES_RELEASE, release_environment, unpack_release
+from tests.support.release import PREVIOUS_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -44,7 +44,7 @@ def leave_a_learner(group, name, slot):
     asyncio.run(make_learner(view, slot, asyncio.run(asker(GetStatus())), asker))
 
 
-@pytest.mark.parametrize("release", [None, FIVE_LANGUAGES_RELEASE])
+@pytest.mark.parametrize("release", [None, PREVIOUS_RELEASE])
 def test_a_group_follows_its_list_until_most_directories_are_lost(tmp_path, release):
     environment = release and release_environment(unpack_release(tmp_path / "release", release))
     with order_group(tmp_path, "abcde") as group:

@@ -7,7 +7,6 @@ import pytest
 from fusee.cli.cluster.handover import operator_name
 from tests.support.apps.order_replica import STEPS
 from tests.support.groups.order_group import order_group
-from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 FIVE = ("a", "b", "c", "d", "e")
@@ -105,15 +104,3 @@ def test_dead_replicas_are_removed_and_have_no_vote_when_they_return(group):
     group.kill("b")
     group.kill("e")
     group.until(lambda: group.document("status")["state"] == "unavailable")
-
-
-def test_a_group_with_a_replica_of_the_last_release_does_not_shrink(group, tmp_path):
-    release = unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE)
-    create(group, e=release_environment(release))
-
-    refused = group.command("shrink", "--remove", "d,e")
-
-    assert refused.exit_code == 5
-    assert "shrinking needs format level 6" in refused.stderr
-    assert "An older release runs on e" in refused.stderr
-    assert len(replicas_of(group)) == 5

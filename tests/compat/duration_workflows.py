@@ -1,7 +1,4 @@
-"""A workflow that `test_durations.py` runs with the release, and then replays with today's code."""
-
-import asyncio
-import sys
+"""A workflow of which `test_durations.py` replays a run of the first release."""
 
 from fusee import Context, Engine, Retry, workflow
 from tests.support.waiting import until
@@ -45,7 +42,3 @@ async def start(directory: str) -> list[str]:
             run.describe, lambda info: any(op.name == "finish" for op in info.pending), every_s=0.01
         )
         return await run.query("seen")
-
-
-if __name__ == "__main__":
-    print("\n".join(asyncio.run(start(sys.argv[1]))))

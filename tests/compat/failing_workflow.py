@@ -1,19 +1,13 @@
-"""A workflow whose branches depend on what a recorded failure gives back.
-
-`start` begins a run in a directory and prints the branches that it took. The run then waits.
-"""
+"""A workflow whose branches depend on what a recorded failure gives back."""
 
 from __future__ import annotations
 
 import enum
-import json
-import sys
 from dataclasses import dataclass
 
 import pydantic
 
-from fusee import Context, Engine, Query, Signal, StepFailed, workflow
-from tests.support.waiting import until
+from fusee import Context, Query, Signal, StepFailed, workflow
 
 proceed: Signal[None] = Signal[None]("proceed")
 taken: Query[None, list[str]] = Query[None, list[str]]("taken")
@@ -80,12 +74,3 @@ async def branches(ctx: Context) -> list[str]:
         seen.append(branch)
     await ctx.wait_for(proceed)
     return [*seen, await branch_of(ctx, "validation")]
-
-
-async def start(directory: str) -> None:
-    async with Engine.open(directory, workflows=[branches]) as engine:
-        run = await engine.start(branches, "run")
-        seen = await until(
-            lambda: run.query(taken), lambda seen: len(seen) >= len(KINDS), every_s=0.01
-        )
-    sys.stdout.write(json.dumps(seen))

@@ -1,13 +1,13 @@
 """A workflow whose branches depend on what the release refused or ignored.
 
-`test_legacy_runs.py` runs this file as a script with the release, and resumes the run with today's
-code. Every observation is followed by a step of its name, so a replay that differs is held.
+The first release ran this file as a script, and then resumed the run under the module's real name,
+where it did not find `__main__:Declined`. Every observation is followed by a step of its name, so a
+replay that differs is held.
 """
 
 import asyncio
 import enum
 import functools
-import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
@@ -141,21 +141,3 @@ async def waiting_for(run, name):
         return any(op.name == name for op in info.pending)
 
     await until(run.describe, is_waiting, every_s=0.01)
-
-
-async def begin(directory):
-    async with fusee.Engine.open(directory, workflows=[corners]) as engine:
-        await waiting_for(await engine.start(corners, "run"), "imported")
-
-
-async def resume(directory):
-    """Go on under the module's real name, where the release does not find `__main__:Declined`."""
-    async with fusee.Engine.open(directory, workflows=[corners]) as engine:
-        run = engine.get(corners, "run")
-        await run.signal("imported")
-        await waiting_for(run, "review")
-        print("\n".join(await run.query("seen")))
-
-
-if __name__ == "__main__":
-    asyncio.run(begin(sys.argv[1]))

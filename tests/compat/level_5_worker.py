@@ -1,6 +1,6 @@
 """`tests.support.apps.order_worker`, whose commands also use a queue, a stream and the audit trail.
 
-It uses only the public API of `TYPESCRIPT_RELEASE`.
+It uses only the public API of the previous release.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Each SDK of each release since 0.4.0 passes the conformance suite on this host.
+"""Each SDK of the previous release passes the conformance suite on this host.
 
 The scenarios cover every operation that the release has, with kills. Only `make test-released-sdks`
 runs this file, because it needs Node, Go, Maven and Cargo.
@@ -12,11 +12,13 @@ import pytest
 
 from fusee.io.host.user_token import create_token
 from tests.compat.trees import output_of
-from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    ROOT,
+    unpack_release,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-RELEASES_WITHOUT_OUTCOME = (FIVE_LANGUAGES_RELEASE, "dc66346a")
-"""Their SDKs cannot wait for the outcome of a cancelled step."""
 
 
 def typescript(sdk):
@@ -52,15 +54,15 @@ def rust(sdk):
     return (target / "debug/examples/conformance",)
 
 
-@pytest.mark.parametrize("commit", releases_since(FIVE_LANGUAGES_RELEASE))
 @pytest.mark.parametrize("build", [typescript, go, java, rust])
-def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build, commit):
-    sdk = unpack_release(tmp_path / commit, commit, build.__name__) / build.__name__
+def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build):
+    sdk = (
+        unpack_release(tmp_path / PREVIOUS_RELEASE, PREVIOUS_RELEASE, build.__name__)
+        / build.__name__
+    )
     check = sys.executable, "-m", "conformance", "check", "--mode", "standalone"
-    check += "--without", "the diagnostic"  # The interpreters of those releases may log nothing.
+    check += "--without", "the diagnostic"  # Its interpreters may log nothing.
     check += "--without", "wins against a later"  # They have no instruction for such a race.
-    if commit in RELEASES_WITHOUT_OUTCOME:
-        check += "--without", "waits for the outcome of a cancelled step"
     if build is typescript:  # It writes a bigint as a tag, so its own test skips this one too.
         check += "--without", "64-bit integers go to Python"
 

@@ -1,20 +1,13 @@
-"""The lists of allowed differences cannot go stale."""
+"""A difference from the previous release passes only if the changelog lists it."""
 
-import pytest
-
-from tests.compat.api import unexplained
+from tests.compat.api import unlisted
 
 
-def test_a_difference_needs_an_allowance_and_an_allowance_a_difference():
-    found = {"old": {"renamed", "gone"}, "new": {"gone"}}
+def test_a_difference_needs_an_entry_in_the_changelog_and_an_entry_a_difference():
+    listed = {"^renamed": "format level", "^moved": "no such words", "^stale": "format level"}
 
-    assert unexplained(found, {"renamed": "it is private", "stale": "it was private"}) == [
-        "since old: gone",
-        "since new: gone",
-        "allowed, but not reported: stale",
+    assert unlisted({"renamed f", "moved g", "gone h"}, listed) == [
+        "gone h",
+        "not in the changelog: no such words",
+        "no difference: ^stale",
     ]
-
-
-def test_a_comparison_with_no_release_fails():
-    with pytest.raises(AssertionError, match="no release was compared"):
-        unexplained({}, {})

@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 
 from fusee import Engine
 from tests.compat import duration_workflows as app
+from tests.compat.stored import printed_by
 from tests.support.aio import in_loop
-from tests.support.release import old_python_environment, python_of
 
 
 @pytest.fixture
 def seen_by_release(tmp_path):
-    """Let the release begin a run in `data`, and return what came of each of its durations."""
-    environment = old_python_environment(tmp_path / "release")
-    command = [python_of(environment), app.__file__, tmp_path / "data"]
-    return subprocess.check_output(command, env=environment, text=True, timeout=300).splitlines()
+    return printed_by("durations", tmp_path).splitlines()
 
 
-@pytest.mark.real
 @in_loop
 async def test_a_run_of_the_release_replays_with_the_errors_that_it_caught(
     seen_by_release, tmp_path

@@ -3,26 +3,16 @@
 from __future__ import annotations
 
 import json
-import subprocess
-
-import pytest
 
 from fusee import Engine
 from tests.compat import failing_workflow as app
+from tests.compat.stored import printed_by
 from tests.support.aio import in_loop
-from tests.support.release import old_python_environment, python_of
-
-pytestmark = pytest.mark.real
-START = f"import asyncio, sys, {app.__name__} as app; asyncio.run(app.start(sys.argv[1]))"
 
 
 @in_loop
 async def test_a_run_of_the_release_takes_the_branches_that_it_took(tmp_path):
-    environment = old_python_environment(tmp_path / "release")
-    printed = subprocess.check_output(  # noqa: ASYNC221 - nothing else runs on the loop yet
-        [python_of(environment), "-c", START, tmp_path / "data"], env=environment, timeout=120
-    )
-
+    printed = printed_by("failures", tmp_path)
     async with Engine.open(tmp_path / "data", workflows=[app.branches]) as engine:
         runs = [engine.get(app.branches, "run"), await engine.start(app.branches, "new")]
         for run in runs:

@@ -1,26 +1,26 @@
-"""A group of real processes is upgraded from each release, one replica at a time, under load.
-
-The release runs on Python 3.13, so each replica changes its Python too.
-"""
+"""A group of real processes is upgraded from the previous release, one by one, under load."""
 
 from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from itertools import count
 
 import pytest
 
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from tests.support.apps.order_replica import STEPS
 from tests.support.groups.clusters import NAMES
 from tests.support.groups.order_group import HANG_S, OrderGroup, order_group
-from tests.support.release import RELEASES, old_python_environment, python_of
+from tests.support.release import (
+    release_environment,
+    unpack_release,
+)
 from tests.web.test_overview import command_ui, totals_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 LIVES = count()
-OVERVIEW_LEVEL = 5
 
 
 def put_under_load(group: OrderGroup, name: str) -> None:
@@ -63,14 +63,13 @@ def levels(group: OrderGroup) -> tuple[int, list[int]]:
         group.until_healthy()
 
 
-@pytest.mark.parametrize(("commit", "old"), RELEASES.items())
-def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_path, commit, old):
-    release = old_python_environment(tmp_path / "release", commit)
+def test_a_group_is_upgraded_from_the_release_under_load_and_loses_nothing(tmp_path):
+    release, old = release_environment(unpack_release(tmp_path / "release")), OLDEST_LEVEL
     with order_group(tmp_path) as group:
         for name in NAMES:
             group.start(name, release)
         group.until_blank(*NAMES)
-        init = [python_of(release), "-m", "fusee.cli", "cluster", "init", "--seed", group.seeds]
+        init = [sys.executable, "-m", "fusee.cli", "cluster", "init", "--seed", group.seeds]
         subprocess.run(init, env=release, check=True, capture_output=True, timeout=HANG_S)
         for name in NAMES:
             put_under_load(group, name)
@@ -84,15 +83,12 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         restart(group, "a")
         restart(group, "b")
         lead(group, "c")
-        if old < OVERVIEW_LEVEL:
-            check_pages_say_what_is_missing(group, old)
-        else:
-            check_overview_has_the_old_runs(group)
-        check_level_stays(group, old, f"c reads only format level {old}: upgrade Fusee on it")
+        check_overview_has_the_old_runs(group)
+        check_finalizing_is_refused(group, f"c reads only format level {old}: upgrade Fusee on it")
 
         assert group.stop("c") == 0
         shutil.copytree(tmp_path / "c", tmp_path / "c-at-the-old-level")
-        check_level_stays(group, old, "c does not answer")
+        check_finalizing_is_refused(group, "c does not answer")
         group.start("c")
         put_under_load(group, "c")
         assert levels(group) == (old, [NEWEST_LEVEL] * 3)
@@ -107,39 +103,14 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         assert levels(group) == (NEWEST_LEVEL, [NEWEST_LEVEL] * 3)
 
         check_overview_has_the_old_runs(group)
-        if old < NEWEST_LEVEL:
-            check_release_is_refused(group, release, old)
-        else:  # Without a new level, the release must still read all that this tree has written.
-            assert group.stop("c") == 0
-            group.start("c", release)
-            group.until_healthy()
-            lead(group, "c")
+        check_release_is_refused(group, release, old)
         check_nothing_is_lost(group)
 
 
-def check_level_stays(group: OrderGroup, old: int, obstacle: str) -> None:
-    """Finalizing is refused, or does nothing if the release has the newest level already."""
+def check_finalizing_is_refused(group: OrderGroup, obstacle: str) -> None:
     done = group.command("upgrade", "--finalize")
-    if old < NEWEST_LEVEL:
-        assert done.exit_code == 5
-        assert obstacle in done.stderr
-    else:
-        assert done.exit_code == 0, done.output
-        assert f"is at format level {old}" in done.stdout
-
-
-def check_pages_say_what_is_missing(group: OrderGroup, old: int) -> None:
-    """The primary runs the release. The first release serves no pages at all."""
-    for address in group.addresses.values():
-        with command_ui(seeds=[address]) as browser:
-            while True:
-                overview, runs = browser.text("overview"), browser.text() if old > 1 else ""
-                if is_primary(group, "c"):
-                    break
-                lead(group, "c")  # On a busy machine, the group may have elected another primary.
-        assert "The overview is not available yet" in overview
-        if old > 1:
-            assert "States and errors are not available yet" in runs
+    assert done.exit_code == 5
+    assert obstacle in done.stderr
 
 
 def check_overview_has_the_old_runs(group: OrderGroup) -> None:

@@ -11,16 +11,13 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.local.ports import free_ports
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from fusee.cli.main import cli
 from tests.support.groups.clusters import NAMES
 from tests.support.groups.order_group import OrderGroup
 from tests.support.release import (
-    PREVIOUS_RELEASE,
-    RELEASES,
-    SERVER_RELEASE,
-    old_python_environment,
-    releases_since,
+    release_environment,
+    unpack_release,
 )
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -29,14 +26,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 class Deployment(OrderGroup):
     """One server or a group of three, with workers and clients that run a release's program."""
 
-    def __init__(self, directory, servers, commit):
+    def __init__(self, directory, servers):
         super().__init__(directory)
-        self.old_level = RELEASES[commit]
-        self.program = (
-            "tests.compat.level_5_worker"
-            if self.old_level >= 5
-            else "tests.support.apps.order_worker"
-        )
         self.servers = servers
         self.ports = dict(zip(servers, free_ports(len(servers)), strict=True))
         self._rounds = count()
@@ -59,7 +50,7 @@ class Deployment(OrderGroup):
         """Start a worker or a client, as the end of its name says."""
         url = "fusee://" + ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
         arguments = [str(self.directory / name), url, name.split("-")[-1]]
-        self.start_python(name, ["-m", self.program, *arguments], environment)
+        self.start_python(name, ["-m", "tests.compat.level_5_worker", *arguments], environment)
 
     def command(self, *arguments):
         if len(self.servers) > 1:
@@ -96,33 +87,24 @@ class Deployment(OrderGroup):
     def refusal_to_finalize(self):
         refused = self.command("upgrade", "--finalize")
         assert refused.exit_code == 5, refused.output
-        assert self.document("upgrade")["format_level"] == self.old_level
+        assert self.document("upgrade")["format_level"] == OLDEST_LEVEL
         return refused.stderr
 
 
 @pytest.fixture
-def old(tmp_path_factory, commit):
-    return old_python_environment(tmp_path_factory.mktemp("release"), commit)
+def old(tmp_path_factory):
+    return release_environment(unpack_release(tmp_path_factory.mktemp("release")))
 
 
 @pytest.fixture
-def site(tmp_path, servers, commit):
-    deployment = Deployment(tmp_path, servers, commit)
+def site(tmp_path, servers):
+    deployment = Deployment(tmp_path, servers)
     yield deployment
     for name in list(deployment.processes):
         deployment.kill(name)
 
 
-@pytest.mark.parametrize(
-    ("commit", "servers"),
-    [
-        pytest.param(SERVER_RELEASE, NAMES, id=f"{SERVER_RELEASE}-replicated"),
-        *(
-            pytest.param(commit, NAMES[:1], id=f"{commit}-standalone")
-            for commit in releases_since(SERVER_RELEASE)
-        ),
-    ],
-)
+@pytest.mark.parametrize("servers", [NAMES, NAMES[:1]], ids=["replicated", "standalone"])
 def test_both_releases_work_together_until_the_operator_finalizes(site, old):
     for name in site.servers:
         site.serve(name, old)
@@ -135,8 +117,7 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
     site.until_connected(workers=2, clients=2)
     site.exchange_runs("old-client", "new-client")
     site.do("old-client", "begin", "early")
-    if site.old_level < NEWEST_LEVEL:
-        assert "upgrade Fusee on" in site.refusal_to_finalize()
+    assert "upgrade Fusee on" in site.refusal_to_finalize()
 
     for name in site.servers:
         site.serve(name)
@@ -150,14 +131,11 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
         site.until_connected(workers=2, clients=2)
 
     assert not site.document("upgrade")["can_finalize"]
-    if site.old_level < NEWEST_LEVEL:
-        check_finalizing_excludes_the_release(site, old)
-    else:
-        check_finalizing_changes_nothing(site)
+    check_finalizing_excludes_the_release(site, old)
     assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})
 
 
-@pytest.mark.parametrize(("commit", "servers"), [(PREVIOUS_RELEASE, NAMES)])
+@pytest.mark.parametrize("servers", [NAMES])
 def test_servers_and_workers_are_upgraded_and_rolled_back_under_load(site, old):
     workers, rounds, is_upgraded = ("first-worker", "second-worker"), [], threading.Event()
     for name in NAMES:
@@ -206,16 +184,8 @@ def test_servers_and_workers_are_upgraded_and_rolled_back_under_load(site, old):
     assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})
 
 
-def check_finalizing_changes_nothing(site):
-    """A release at the newest level goes on working, also as the only worker."""
-    assert site.command("upgrade", "--finalize").exit_code == 0
-    assert site.stop("new-worker") == 0, site.log("new-worker")
-    site.until_connected(workers=1, clients=2)
-    site.do("new-client", "finish", "early")
-
-
 def check_finalizing_excludes_the_release(site, old):
-    is_older = f"reads only format level {site.old_level}"
+    is_older = f"reads only format level {OLDEST_LEVEL}"
     assert f"worker old-worker {is_older}" in site.refusal_to_finalize()
     assert site.stop("old-worker") == 0, site.log("old-worker")
     site.until_connected(workers=1, clients=2)

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import json
-import socket
 import sqlite3
 import tarfile
-import tempfile
 from contextlib import AsyncExitStack, closing
-from pathlib import Path
 
 import msgspec
 import pytest
 
 from fusee import Cluster, Engine, RunNotFound, WorkflowFailed
-from fusee.base.addresses import split_address
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.server import Server
 from fusee.testing import Replayer
@@ -33,7 +28,6 @@ from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.server.scripted import with_manual_time
 from tests.support.aio import advance, in_loop
-from tests.support.release import TYPESCRIPT_RELEASE
 
 pytestmark = pytest.mark.real
 CHARGED = "9.90 charged then"
@@ -45,16 +39,6 @@ def stored(request, tmp_path):
     with tarfile.open(request.param) as archive:
         archive.extractall(tmp_path, filter="data")
     return tmp_path
-
-
-@pytest.fixture
-def group_ports():
-    """Take turns with other test processes at the fixed ports of the stored group."""
-    with Path(tempfile.gettempdir(), "fusee-compat-ports.lock").open("a") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        for address in ADDRESSES.values():
-            socket.create_server(split_address(address)).close()  # Fails if a stranger is there.
-        yield
 
 
 async def check_recorded_state(engine, said):
@@ -194,7 +178,7 @@ async def test_the_runs_of_level_5_finish(stored, kind):
 @pytest.mark.parametrize(
     "stored",
     [
-        *(FIXTURES / f"format-{name}.tar.xz" for name in ("5", f"5-{TYPESCRIPT_RELEASE}")),
+        *(FIXTURES / f"format-{name}.tar.xz" for name in ("5", "5-37b37ff3")),
         *sorted(FIXTURES.glob("format-[6-9]*")),
     ],
     indirect=True,

@@ -1,4 +1,4 @@
-"""Public names, parameters, commands, routes, settings and metrics are only ever added to."""
+"""Public names, parameters, commands, routes, settings and metrics stay, or the changelog says."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from fusee.runtime.config import SETTINGS
 from fusee.web.api.openapi import openapi_document
+from tests.compat.api import unlisted
 from tests.compat.surface import (
     api_facts,
     breaks,
@@ -18,27 +19,28 @@ from tests.compat.surface import (
     recorded_facts,
     setting_facts,
 )
-from tests.support.release import TYPESCRIPT_RELEASE, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    unpack_release,
+)
 
-
-def test_everything_that_was_released_is_still_offered():
-    assert breaks(recorded_facts(), current_facts()) == []
+LISTED = {
+    "record_errors_on_close": "`record_errors_on_close`",
+    "--unavailable-if": "`--unavailable-if`",
+}
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("commit", releases_since(TYPESCRIPT_RELEASE))
-def test_the_surface_of_a_release_is_offered_even_if_its_record_was_edited(tmp_path, commit):
+def test_the_changelog_lists_what_the_previous_release_offered_and_this_one_does_not(tmp_path):
     snapshot = "tests/compat/surface.txt"
 
-    released = (unpack_release(tmp_path, commit, snapshot) / snapshot).read_text()
+    released = (unpack_release(tmp_path, PREVIOUS_RELEASE, snapshot) / snapshot).read_text()
 
-    assert breaks(set(released.splitlines()), current_facts()) == []
+    assert unlisted(breaks(set(released.splitlines()), current_facts()), LISTED) == []
 
 
-def test_each_addition_is_recorded_so_that_it_stays():
-    unrecorded = sorted(current_facts() - recorded_facts())
-
-    assert unrecorded == [], "run `python -m tests.compat.surface`"
+def test_the_surface_is_recorded_for_the_next_release():
+    assert sorted(current_facts() ^ recorded_facts()) == [], "run `python -m tests.compat.surface`"
 
 
 @pytest.mark.parametrize(

@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-
 import pytest
 
 from fusee import Engine
 from fusee.testing import Replayer
 from tests.compat import unvalidated_values as app
+from tests.compat.stored import unpack
 from tests.support.aio import in_loop
-from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
-from tests.support.waiting import HANG_S, until
+from tests.support.waiting import until
 
 
 @pytest.fixture
 def directory(tmp_path):
-    environment = release_environment(unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE))
-    command = [sys.executable, app.__file__, tmp_path / "data"]
-    subprocess.run(command, env=environment, check=True, timeout=HANG_S)
-    return tmp_path / "data"
+    return unpack("programs/unvalidated-values", tmp_path) / "data"
 
 
 async def finish(run):

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import tarfile
 from functools import partial
 
 import pytest
 
 from fusee import Backlogged, Engine
-from fusee.store.sqlite_version import STRICT
 from tests.compat import upgraded_runs as app
+from tests.compat.stored import unpack
 from tests.support.aio import in_loop, until
 
 FIRST_UPDATE = 2
@@ -18,11 +17,7 @@ FIRST_UPDATE = 2
 
 @pytest.fixture
 def directory(tmp_path):
-    with tarfile.open(app.FIXTURE) as archive:
-        archive.extractall(tmp_path, filter="data")
-    if not STRICT:  # This SQLite cannot read the stored tables, so the log must rebuild them.
-        for path in tmp_path.glob("runs.db*"):
-            path.unlink()
+    unpack("upgraded-runs", tmp_path)
     app.calls.clear()
     return tmp_path
 

@@ -1,16 +1,13 @@
 """Runs that pass on an attrs instance which no longer passes its validator.
 
-`test_unvalidated_values.py` begins them with release 0.3.0, which stored most of them unchecked.
+Release 0.3.0 has begun them, and stored most of the values unchecked.
 """
 
-import asyncio
-import sys
 from contextlib import suppress
 
 import attrs
 
-from fusee import Context, DecodeError, Engine, PayloadMismatch, Signal, Update, workflow
-from tests.support.waiting import until
+from fusee import Context, PayloadMismatch, Signal, Update, workflow
 
 
 @attrs.define
@@ -73,22 +70,3 @@ async def carries(ctx: Context, way: str, basket: Basket) -> Basket:
 
 
 WORKFLOWS = [takes, returns, carries]
-
-
-def is_at_rest(info):
-    names = {op.name for op in info.pending}
-    return info.held or info.closed_at or names & {"go", "put", "takes as takes-emptied"}
-
-
-async def main(directory: str) -> None:
-    async with Engine.open(directory, workflows=WORKFLOWS) as engine:
-        for way in RESULTS:
-            run = await engine.start(carries, way, way, EMPTIED if way == "input" else FULL)
-            await until(run.describe, is_at_rest, every_s=0.01)
-        await engine.get(carries, "signal").signal(put, EMPTIED)
-        with suppress(DecodeError):  # The release could not read the result that it stored.
-            await engine.get(carries, "update").update(empty, None, update_id="once")
-
-
-if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1]))

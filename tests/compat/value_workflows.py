@@ -1,13 +1,10 @@
-"""A workflow that `test_values.py` runs with the release, and then replays with today's code."""
+"""A workflow of which `test_values.py` replays a run of the first release."""
 
-import asyncio
-import sys
 from datetime import datetime, timedelta
 from typing import Any
 
 from fusee import Context, EncodeError, Engine, Run, Signal, workflow
 from tests.support.payload_models import BEFORE_SUMMER, Account, Job, Loose, Meter, Patch, visible
-from tests.support.waiting import until
 
 edit = Signal[Patch]("edit")
 
@@ -49,16 +46,3 @@ async def start(engine: Engine, nickname: str = "new") -> Run[list[str]]:
     await run.signal(edit, Patch(phone="1"), signal_id="typed")
     await run.signal("edit", Patch(phone="2"), signal_id="by name")
     return run
-
-
-async def main(directory: str) -> None:
-    async with Engine.open(directory, workflows=[values]) as engine:
-        run = await start(engine)
-        await until(
-            run.describe, lambda info: any(op.name == "finish" for op in info.pending), every_s=0.01
-        )
-        print("\n".join(await run.query("seen")))
-
-
-if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1]))

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from fusee import Context, KeyMissing, UpgradeRequired, workflow
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.io.encryption.key_ids import id_of_key
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
@@ -110,7 +110,7 @@ async def test_a_group_of_an_older_level_refuses_new_data_until_it_is_upgraded(t
     members = tuple(
         Member(n, name, addresses[name], os.urandom(16)) for n, name in enumerate(NAMES)
     )
-    point = BootstrapPoint(GROUP, format_level=FormatLevel.ENCRYPTION - 1)
+    point = BootstrapPoint(GROUP, format_level=4 - 1)
     for member in members:
         make_directory(tmp_path / member.name, new_member(point, members, member.slot))
 

@@ -6,14 +6,13 @@ from contextlib import nullcontext
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.base.format_levels import FormatLevel
 from fusee.testing import Replayer
 from tests.guards.acting import settled
 from tests.support.run_levels import started_at
 from tests.support.waiting import wait_until
 
 HELD = "diagnostic:clock-in-workflow"
-EARLIER = FormatLevel.CHECKED_CODE - 1
+EARLIER = 9 - 1
 
 
 def flow_that_reads(*places):

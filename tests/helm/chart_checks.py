@@ -16,6 +16,7 @@ import yaml
 
 from fusee import __version__
 from fusee.cli.kubernetes.plan import FLEET_LABEL
+from tests.support.release import PREVIOUS_RELEASE
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "cluster/deploy/helm/fusee"
@@ -335,7 +336,7 @@ def test_two_subcharts_of_one_release_share_no_name_and_no_selector(tmp_path):
 
 def test_an_upgrade_that_reuses_the_values_of_an_older_chart_renders_the_same(tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "fusee")
-    older = ["git", "show", "dc66346a:cluster/helm/fusee/values.yaml"]
+    older = ["git", "show", f"{PREVIOUS_RELEASE}:cluster/deploy/helm/fusee/values.yaml"]
     (chart / "values.yaml").write_bytes(subprocess.check_output(older, cwd=ROOT))
 
     old, new = (pods(render(chart=one))["StatefulSet/shop"] for one in (chart, CHART))

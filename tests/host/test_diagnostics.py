@@ -2,7 +2,6 @@
 
 import pytest
 
-from fusee.base.format_levels import FormatLevel
 from tests.host.conftest import held
 from tests.host.driver import Continue, Failure, Program
 from tests.support.waiting import wait_until
@@ -169,7 +168,7 @@ class EarlierProgram(LoggingProgram):
     arguments = (
         "-c",
         "from tests.support import run_levels; from fusee.host.session import serve;"
-        f" run_levels.install({FormatLevel.UNKNOWN_KEYS - 1}); serve()",
+        f" run_levels.install({7 - 1}); serve()",
     )
 
     def refuses(self, event):

@@ -1,8 +1,6 @@
 """Hosted engines in a group and on a server: failovers, older releases, and deadlines."""
 
 import signal
-import subprocess
-import sys
 import threading
 import time
 
@@ -13,7 +11,6 @@ from cluster.local.ports import free_ports
 from fusee.cli.main import cli
 from tests.host.driver import HANG_S, Continue, Failure, Program, clock_ms
 from tests.support.groups.probes import probe
-from tests.support.release import SERVER_RELEASE, release_environment, unpack_release
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -153,40 +150,6 @@ def test_an_attempt_that_expires_in_the_pipe_begins_once_and_only_on_the_primary
     assert [(one["key"], one["attempt"]) for one in calls] == [(one["key"], 1) for one in stale]
     assert len(stale) == 2
     assert not any(one in calls for one in stale)
-
-
-def test_with_an_older_server_the_shards_of_a_killed_host_wait_for_its_lease(open_host, tmp_path):
-    calls, is_over = [], threading.Event()
-
-    def charge(_value, attempt):
-        calls.append((attempt, clock_ms()))
-        if len(calls) == 1:
-            assert is_over.wait(HANG_S)  # This function outlives its host.
-        return attempt.message["key"]
-
-    async def flow(ctx):
-        return await ctx.step("charge", charge)
-
-    config = tmp_path / "fusee.toml"
-    config.write_text('dir = "data"\n[server]\nlease = "3s"\nsocket = "s"\n')
-    released = release_environment(unpack_release(tmp_path / "release", SERVER_RELEASE))
-    url = {"dir": f"fusee+unix://{tmp_path}/s", "settings": {"wait": "ready"}}
-    serve = [sys.executable, "-m", "fusee.cli", "--config", config, "server"]
-    with subprocess.Popen(serve, env=released) as server:
-        try:
-            workers = [open_host([flow], **url) for _ in range(2)]
-            workers[0].start(flow, "o")
-            attempt, _ = wait_until(lambda: calls)[0]
-            workers.sort(key=lambda one: attempt not in one.attempts.values())
-
-            workers[0].kill()
-
-            assert workers[1].result("o") == "o/1/1"
-            assert calls[1][1] > attempt.message["until"]
-            assert workers[1].close() == 0
-        finally:
-            is_over.set()
-            server.kill()
 
 
 def test_a_primary_whose_program_hangs_hands_over(open_group):

@@ -5,8 +5,8 @@ import json
 
 import pytest
 
+from tests.compat.stored import unpack
 from tests.host.driver import Continue, Failure, Number, Program, Until
-from tests.support.release import TYPESCRIPT_RELEASE, unpack_release
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -175,23 +175,14 @@ def test_plain_values_have_no_tags_of_typescript_but_keep_the_programs_own(plain
 
 def test_a_run_of_the_released_host_passes_the_inputs_that_it_has_recorded(open_host, tmp_path):
     """That host has rounded them, so the exact digits would count as changed inputs."""
-    release, data = unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE), str(tmp_path / "data")
-    serve = "from fusee.host.session import serve; serve()"
-
-    class Released(Program):
-        arguments = ("-c", f"import sys; sys.path.insert(0, {str(release)!r}); {serve}")
+    data = str(unpack("programs/rounded-inputs", tmp_path) / "data")
 
     async def code(ctx):
         before = await ctx.step("echo", echo, Number("19.90"))
         await ctx.op("wait", name="upgraded")
         return [before, await ctx.step("echo", echo, Number("19.90")), Number("19.90")]
 
-    old = Released([flow], dir=data, keeps_digits=True)
-    try:
-        run_id = start(old, code)
-        wait_until(lambda: len(old.call("GET", f"/runs/{run_id}/journal")["entries"]) == 2)
-    finally:
-        old.close()
+    run_id, CODES["rounded"] = "rounded", code
     new = open_host([flow], dir=data, keeps_digits=True)
     new.call("POST", f"/runs/{run_id}/signals/upgraded")
 

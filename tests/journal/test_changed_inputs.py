@@ -5,7 +5,6 @@ from random import Random
 
 import pytest
 
-from fusee.base.format_levels import FormatLevel
 from fusee.journal import changed_inputs
 from fusee.journal.history import build_history
 from fusee.journal.machine import Machine
@@ -14,7 +13,7 @@ from fusee.record.kinds import Completed, OpKind, Outcome
 from tests.journal.test_machine import BEGIN
 
 SEEDS = range(300)
-LEVELS = [1, FormatLevel.MOVED_INPUTS - 1, FormatLevel.MOVED_INPUTS]
+LEVELS = [1, 6 - 1, 6]
 LARGE = Random(0).randbytes(3000)
 """Inputs that share this much are stored as deltas."""
 
@@ -72,8 +71,8 @@ def check_shuffles(seed, level):
         assert Counter(made) <= Counter(program), seed
         if machine.mismatch is not None:
             assert type(machine.mismatch) is MovedInput, seed
-            assert level >= FormatLevel.MOVED_INPUTS or machine.position == len(journal), seed
-        elif stop == len(program) and level >= FormatLevel.MOVED_INPUTS:
+            assert level >= 6 or machine.position == len(journal), seed
+        elif stop == len(program) and level >= 6:
             assert calls == made, seed
 
 
@@ -94,7 +93,7 @@ def check_finished_shuffles(seed, level):
                 end = record.position, Outcome.VALUE, 1_000, results[call]
                 journal.append(Completed(*end, delivered=False))
         assert Counter(made) <= Counter(program), seed
-        if machine.mismatch is None and stop == len(program) and level >= FormatLevel.MOVED_INPUTS:
+        if machine.mismatch is None and stop == len(program) and level >= 6:
             assert [results[call] for call in calls] == [results[call] for call in made], seed
 
 
@@ -118,7 +117,7 @@ def test_the_generated_programs_find_a_deliberate_bug(monkeypatch, check, owner,
     monkeypatch.setattr(owner, name, bug)
 
     with pytest.raises(AssertionError):
-        test_generated_programs(check, FormatLevel.MOVED_INPUTS)
+        test_generated_programs(check, 6)
 
 
 @pytest.mark.parametrize(
@@ -146,5 +145,5 @@ def test_the_message_names_both_positions(recorded, passed, move, holds_an_older
         f"the journal recorded an input of step 'pay' at position {move[0]} but the code passes it"
         f" at position {move[1]}"
     )
-    assert mismatch(FormatLevel.MOVED_INPUTS) == line
-    assert mismatch(FormatLevel.MOVED_INPUTS - 1) == (line if holds_an_older_run else None)
+    assert mismatch(6) == line
+    assert mismatch(6 - 1) == (line if holds_an_older_run else None)

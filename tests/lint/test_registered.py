@@ -8,7 +8,6 @@ from textwrap import indent
 import pytest
 
 from fusee import Engine
-from fusee.base.format_levels import FormatLevel
 from tests.guards.acting import accept
 from tests.support.run_levels import started_at
 from tests.support.waiting import wait_until
@@ -185,7 +184,7 @@ def test_a_run_goes_on_with_the_build_under_which_it_has_recorded_the_mistake(de
 
 
 def test_a_run_of_an_earlier_level_goes_on_after_an_upgrade(deploy):
-    with started_at(FormatLevel.CHECKED_CODE - 1):
+    with started_at(9 - 1):
         begin(deploy, DIRECT, strict=False)
 
     assert outcome(deploy, DIRECT, "2") == "completed"

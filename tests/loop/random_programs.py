@@ -6,7 +6,7 @@
 `traces` prints one line for each seed. With a VERSION such as 3.13 the runs have the semantics of
 that version. Without one they use this Python's own task groups, locks and `as_completed`, as runs
 did before format level 3. `record` writes digests of those traces to `orders.json`. Run it in a
-checkout of dc66346a, which still runs on the two older Pythons.
+checkout of 0.5.0, which still runs on the two older Pythons.
 """
 
 from __future__ import annotations

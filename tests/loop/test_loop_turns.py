@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from fusee.base.errors import IllegalInWorkflow
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.loop.workflow_loop import WorkflowLoop
 from tests.support.fakes.loop_host import ManualHost, Run, finish, this_loop
 
@@ -293,4 +293,4 @@ def test_an_older_run_still_has_an_eager_task_refused() -> None:
             this_loop().create_task(sleeping, eager_start=True)
         await this_loop().create_task(sleeping, eager_start=False)
 
-    call_at_level(FormatLevel.NEWER_VALUES - 1, finish, main())
+    call_at_level(9 - 1, finish, main())

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 import pytest
 from msgspec.structs import replace
 
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.rpc import RpcTransport
 from fusee.node.stalled_connections import PING_NS, CallStallDetector, StallDetector
@@ -108,7 +108,7 @@ def test_backups_close_their_stalled_connection_before_they_need_it():
 def test_backups_of_two_releases_close_a_silent_connection_only_for_an_election():
     nodes = leader, *backups = watched_group()
     for node in nodes:
-        node.level = FormatLevel.PINGS - 1
+        node.level = 6 - 1
     cut(*backups)
     run(nodes, 10)
     assert [(node.closed, pings_of(node)) for node in nodes] == [([], [])] * 3
@@ -240,7 +240,7 @@ async def test_an_earlier_release_neither_gets_nor_owes_pings_for_calls():
         b.listen()
         await until(lambda: b.lines.send(0, b"first"))
         (session,) = (one.session for one in b.lines.progress())
-        session.peer = replace(session.peer, readable_level=FormatLevel.PINGS - 1)
+        session.peer = replace(session.peer, readable_level=6 - 1)
 
         b.lines.ping()
         b.lines.send(0, b"second")

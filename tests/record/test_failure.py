@@ -23,8 +23,8 @@ from fusee.base.errors import (
     StepTimeout,
     WorkflowFailed,
 )
-from fusee.base.format_levels import call_at_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX, TRACEBACK_BYTES_MAX
+from fusee.base.run_rules import call_at_level
 from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.encode import decode_failure, encode_failure, is_error
 from fusee.record.failure.snapshot import Snapshot

@@ -9,7 +9,7 @@ import pydantic
 import pytest
 
 from fusee import StepFailed
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec import varying_defaults
 from fusee.record.failure.encode import decode_failure, encode_failure
 
@@ -105,7 +105,7 @@ def test_the_stand_in_for_such_a_class_has_both_bases():
             assert all(isinstance(one, base) for base in (StepFailed, *cls.__bases__))
 
 
-@pytest.mark.parametrize("level", range(1, FormatLevel.MIXED_ERROR_BASES))
+@pytest.mark.parametrize("level", range(1, 6))
 def test_an_earlier_format_level_keeps_its_step_failed(level):
     assert type(decode_failure(call_at_level(level, encode_failure, Overdue()))) is StepFailed
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import StepFailed
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.failure.encode import decode_failure, encode_failure, raise_site
 from fusee.record.failure.recorded import frames_in

@@ -20,8 +20,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import fusee
-from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.base.run_rules import call_at_level
 from fusee.record.failure.credentials import is_credential
 from fusee.record.failure.encode import decode_failure, encode_failure, is_error
 from fusee.record.failure.snapshot import Snapshot
@@ -267,9 +267,7 @@ def test_a_short_credential_is_masked_only_where_it_is_one():
 def test_an_older_run_keeps_the_attributes_that_its_replay_may_pass_to_a_step():
     error = declined(url := f"https://shop/?token={SECRET}", url=url)
 
-    assert SECRET.encode() in call_at_level(
-        FormatLevel.MASKED_ATTRIBUTES - 1, encode_failure, error
-    )
+    assert SECRET.encode() in call_at_level(9 - 1, encode_failure, error)
 
 
 class Signup(pydantic.BaseModel):

@@ -10,11 +10,12 @@ import pydantic
 import pytest
 
 from fusee import DecodeError
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel, call_at_level
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.run_rules import RULES, call_at_level
 from fusee.record.codec.exact import is_same_payload, plain_payload, without_layouts
 from fusee.record.codec.payload import codec_for, register_classes
 
-BEFORE = FormatLevel.VALUE_LAYOUTS - 1
+BEFORE = 9 - 1
 
 
 def codec(annotation, **options):
@@ -234,8 +235,8 @@ def test_other_readers_get_the_same_json_as_before():
 def test_a_repeated_call_is_the_same_with_and_without_names_but_not_with_other_names():
     payload = codec(Level).encode(Level.LOW)
 
-    assert is_same_payload(b"1", payload, BEFORE)
-    assert not is_same_payload(payload.replace(b"LOW", b"HIGH"), payload, NEWEST_LEVEL)
+    assert is_same_payload(b"1", payload, RULES[BEFORE])
+    assert not is_same_payload(payload.replace(b"LOW", b"HIGH"), payload, RULES[NEWEST_LEVEL])
 
 
 def test_a_value_that_fits_only_without_names_is_still_stored():

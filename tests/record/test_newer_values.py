@@ -12,7 +12,7 @@ import pydantic
 import pytest
 
 from fusee import DecodeError, EncodeError
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.plan import JsonSource
@@ -137,7 +137,7 @@ def test_an_operator_may_give_extra_items():
 )
 def test_an_earlier_level_still_refuses_them(annotation, value):
     with pytest.raises(EncodeError):
-        call_at_level(FormatLevel.NEWER_VALUES - 1, codec(annotation).encode, value)
+        call_at_level(9 - 1, codec(annotation).encode, value)
 
 
 def test_an_error_keeps_a_frozendict_without_its_credentials():

@@ -22,7 +22,7 @@ from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, create_model
 
 from fusee.api.plain_values import without_tags
 from fusee.base.errors import DecodeError, EncodeError
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import CallSignature
 

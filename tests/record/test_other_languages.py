@@ -3,14 +3,14 @@
 import pytest
 
 from fusee.base.errors import StepFailed
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.js_tags import for_python
 from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.record.failure.exact_fields import DATA_MARK, keep_fields, with_exact_fields
 from fusee.record.failure.report import FailureReader
 
 FIELDS = '{"url":"https://pay.example/?token=abc123"}'
-LEVEL = FormatLevel.EXACT_ERROR_FIELDS
+LEVEL = 6
 
 
 def recorded(level, *, is_exact):

@@ -8,7 +8,7 @@ from typing import Any
 import pydantic
 import pytest
 
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import RULES, call_at_level
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.codec.payload import codec_for
 
@@ -42,5 +42,5 @@ def test_a_large_value_is_stored_once_and_comes_back_as_below_level_8(context):
     assert len(payload) < len(call.model_dump_json()) + 300
     assert earlier.count(TEXT.encode()) == 2 * payload.count(TEXT.encode())
     assert repr(copy) == repr(earlier_copy)
-    assert is_same_payload(earlier, payload, 7), "a start may be repeated across the upgrade"
-    assert not is_same_payload(earlier, payload.replace(b"xx", b"y", 1), 7)
+    assert is_same_payload(earlier, payload, RULES[7]), "a start may be repeated across the upgrade"
+    assert not is_same_payload(earlier, payload.replace(b"xx", b"y", 1), RULES[7])

@@ -19,7 +19,7 @@ import pytest
 from pydantic import BaseModel, PrivateAttr
 
 from fusee.base.errors import DecodeError, EncodeError
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import RULES, call_at_level
 from fusee.record.codec.exact import is_same_payload, plain_payload
 from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import Colour, Page, Point, refused
@@ -461,9 +461,9 @@ def test_older_levels_write_the_plain_form_and_take_it_for_the_same_value(
 
     assert encode(annotation, value, level=2) == released
     assert msgspec.json.decode(plain_payload(exact)) == msgspec.json.decode(released)
-    assert is_same_payload(released, exact, run_level=1)
-    assert not is_same_payload(released, exact, run_level=3)
-    assert not is_same_payload(released, b'"another"', run_level=1)
+    assert is_same_payload(released, exact, RULES[1])
+    assert not is_same_payload(released, exact, RULES[3])
+    assert not is_same_payload(released, b'"another"', RULES[1])
 
 
 def test_a_value_that_needs_a_tag_is_refused_at_an_older_level():

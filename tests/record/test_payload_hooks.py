@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DecodeError
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import refused, same
 

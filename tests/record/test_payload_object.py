@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from fusee.base.errors import EncodeError
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 
 

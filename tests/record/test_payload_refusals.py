@@ -17,7 +17,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import EncodeError, PayloadTooLarge
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import (
     Cat,

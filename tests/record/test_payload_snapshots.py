@@ -15,7 +15,7 @@ import pydantic
 import pytest
 
 from fusee.base.errors import DecodeError, EncodeError
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec import model_snapshots, native, scalars, snapshots, source
 from fusee.record.codec.exact import EXACT_MARK
 from fusee.record.codec.payload import clear_codec_cache, codec_for

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 import fusee
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import RULES, call_at_level
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.plan import JsonSource
@@ -126,7 +126,7 @@ def test_json_from_outside_and_older_records_are_validated(scan):
             codec.decode_stored(payload)
     with pytest.raises(fusee.DecodeError, match="No such file"):
         codec.decode_from(JsonSource.OPERATOR, own)
-    assert is_same_payload(older, own, 7), "a start may be repeated across the upgrade"
+    assert is_same_payload(older, own, RULES[7]), "a start may be repeated across the upgrade"
 
 
 @pytest.mark.parametrize("fields", [[], [("size", int, 0), ("pages", int, 0)], [("bytes", int, 0)]])

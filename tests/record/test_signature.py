@@ -8,7 +8,7 @@ import pydantic
 import pytest
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch, PayloadTooLarge
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import CallSignature, name_of, step_signature
 

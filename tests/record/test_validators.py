@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BaseModel, Field, FutureDatetime, field_val
 
 from fusee import Engine, Signal, workflow
 from fusee.base.errors import DecodeError, PayloadMismatch
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.plan import JsonSource
 from fusee.record.codec.signature import CallSignature

@@ -14,7 +14,7 @@ import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
 from tests.support.children import environment
-from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
+from tests.support.release import PREVIOUS_RELEASE, release_environment, unpack_release
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -121,7 +121,7 @@ def test_an_input_that_kills_a_step_worker_of_the_last_release_fails_only_its_st
     from fusee.io.host.user_token import create_token  # That release imports this file too.
 
     folder, log = str(tmp_path), tmp_path / "log"
-    variables = release_environment(unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE))
+    variables = release_environment(unpack_release(tmp_path / "release", PREVIOUS_RELEASE))
     (tmp_path / "token").write_text(create_token())
     options = "--slots=2", f"--token-file={tmp_path / 'token'}"
     with served("3s") as (engine, url):

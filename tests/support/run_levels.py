@@ -12,7 +12,6 @@ from contextlib import contextmanager
 import pytest
 from msgspec.structs import replace
 
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.commands import start, with_start
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 
@@ -25,7 +24,7 @@ def install(level: int) -> None:
     def start_at_level(core, workflow_id, started, *args, **kwargs):
         if started.parent is None:
             is_schedule = started.workflow == SCHEDULE_WORKFLOW
-            highest = max(level, FormatLevel.SCHEDULES.value) if is_schedule else level
+            highest = max(level, 4) if is_schedule else level
             started = replace(started, format_level=min(started.format_level, highest))
         return _start(core, workflow_id, started, *args, **kwargs)
 

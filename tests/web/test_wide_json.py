@@ -14,8 +14,9 @@ from hypothesis import strategies as st
 from fusee import Completion, Context, Engine, Query, Signal, Update, workflow
 from fusee.api.completion_values import encode_value
 from fusee.base.errors import PayloadMismatch
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import WEB_NESTING_MAX
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.parsed_json import WIDE_BYTES_MIN
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import CallSignature

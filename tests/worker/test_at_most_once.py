@@ -8,7 +8,6 @@ import pytest
 
 import fusee
 from fusee import Context, current_step, workflow
-from fusee.base.format_levels import FormatLevel
 from tests.server.scripted import with_manual_time
 from tests.support.waiting import until
 from tests.worker.deployment import deployed, id_of, in_time
@@ -111,7 +110,7 @@ async def test_a_step_worker_that_closes_at_any_moment_fails_no_attempt(iteratio
 @with_manual_time
 async def test_the_option_is_refused_below_its_format_level(pool, tmp_path):
     async with deployed(tmp_path) as site:
-        site.server.coordinator._set_level(FormatLevel.AT_MOST_ONCE - 1)
+        site.server.coordinator._set_level(8 - 1)
         (worker,) = await site.workers(1, mails)
         worker.serve("p", steps=[mail])
 

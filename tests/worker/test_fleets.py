@@ -10,7 +10,6 @@ import fusee
 from fusee import Context, current_step, workflow
 from fusee.api.requests import ChangeFleetRequest, ListFleetsRequest
 from fusee.base.checksum import shard_of
-from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import CHANNELS_PER_SHARD_MAX, FLEETS_MAX, SHARD_COUNT
 from fusee.engine.runs.run_table import FLEETS_ID
 from tests.server.scripted import with_manual_time
@@ -530,7 +529,7 @@ async def test_a_server_takes_32_fleets_and_refuses_another(tmp_path):
 @with_manual_time
 async def test_a_fleet_below_its_format_level_is_refused(tmp_path):
     async with deployed(tmp_path) as site:
-        site.server.coordinator._set_level(FormatLevel.FLEETS - 1)
+        site.server.coordinator._set_level(8 - 1)
 
         with pytest.raises(fusee.EngineError, match=r"the fleet 'mail'.*--finalize"):
             await site.join(mail, fleet="mail")

@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 import fusee
-from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STEP_LEASE_S
 from fusee.base.measurements import PoolUsage
 from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
@@ -149,7 +148,7 @@ async def test_each_next_primary_counts_the_permit_of_a_running_attempt():
 @with_manual_time
 async def test_below_its_format_level_a_remote_step_and_a_poll_are_refused():
     async with fusee.Engine.open(":memory:", workflows=[embedding]) as engine:
-        engine.runtime.core.log.format_level = FormatLevel.REMOTE_STEPS - 1
+        engine.runtime.core.log.format_level = 5 - 1
         run = await started(engine)
 
         with pytest.raises(fusee.WorkflowFailed, match="needs format level 5"):

@@ -22,6 +22,7 @@ from fusee.vr.status import Condition, NodeStatus
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+
 LOOP_SILENT_MS_MAX = 5_000.0
 """The liveness probe fails if the application's event loop is unresponsive for longer."""
 LAG_MS_MAX = 5_000.0

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.replies import Reply
-from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.replica_settings import mode_of
 from fusee.log.superblock import Member
 from fusee.vr.quorum import GROUP_SIZES
@@ -62,7 +62,7 @@ class InitPlan(msgspec.Struct, frozen=True):
     """Ordered by slot."""
     table: tuple[Member, ...] = ()
     """The member table that an interrupted init has already given to some replica, if any."""
-    format_level: int = INITIAL_LEVEL
+    format_level: int = OLDEST_LEVEL
 
     @property
     def in_order(self) -> list[SlotAssignment]:
@@ -133,6 +133,8 @@ def _format_level(reports: Sequence[StatusReply], level_max: int | None) -> int:
     """Return the newest level that all replicas read, or the level of an interrupted init."""
     oldest = min(reports, key=lambda one: one.readable_level)
     ahead = max(reports, key=lambda one: one.format_level)
+    if oldest.readable_level < OLDEST_LEVEL:
+        raise InitRefused(f"{oldest.name} runs release {oldest.version}: upgrade Fusee on it")
     if ahead.format_level > oldest.readable_level:
         raise InitRefused(
             f"the directory of {ahead.name} is at format level {ahead.format_level}, and"

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.diagnostics.entry import Action, Diagnostic, Finding
-from fusee.base.format_levels import FormatLevel
+from fusee.base.run_rules import RunRules
 
 
 def entry_of(code: str) -> Diagnostic:
@@ -51,12 +51,12 @@ class Policy(msgspec.Struct, frozen=True):
             "error" if is_raised and (is_strict or entry.is_strict) else entry.default
         )
 
-    def of_run(self, format_level: int, accepted_codes: Iterable[str]) -> Policy:
+    def of_run(self, rules: RunRules, accepted_codes: Iterable[str]) -> Policy:
         """Return the policy of one run, for which an operator may have accepted codes (DG-7)."""
         return replace(
             self,
             actions={**self.actions, **dict.fromkeys(accepted_codes, "warn")},
-            spares_replays=self.spares_older_runs and format_level < FormatLevel.STRICT_REPLAYS,
+            spares_replays=self.spares_older_runs and not rules.has_strict_replays,
         )
 
     def stops(self, code: str, *, is_strict: bool = False) -> bool:

@@ -29,7 +29,6 @@ from fusee.cli.cluster.status_output import (
     store_document,
     store_header,
 )
-from fusee.cli.cluster.unavailable_if import reported_state
 from fusee.cli.cluster.worker_output import (
     checked_workers,
     print_workers,
@@ -99,8 +98,7 @@ def ask_standalone(standalone: StandaloneDirectory, timeout_s: float) -> EngineS
             except OwnerLost:
                 return None
 
-        status = asyncio.run(standalone_status(info, count, find))
-        return status._replace(state=reported_state(status.state, has_primary=True))
+        return asyncio.run(standalone_status(info, count, find))
 
 
 @contextmanager

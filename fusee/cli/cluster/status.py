@@ -9,7 +9,6 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import click
-from msgspec.structs import replace
 
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.engine_status import with_engine_status
@@ -27,7 +26,6 @@ from fusee.cli.cluster.status_output import (
     time_of,
     unreachable_document,
 )
-from fusee.cli.cluster.unavailable_if import reported_state, unavailable_if_option
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.options import Seconds, output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
@@ -69,7 +67,6 @@ if TYPE_CHECKING:
     is_flag=True,
     help="With --watch: stop as soon as the group is not healthy, with the matching exit code.",
 )
-@unavailable_if_option
 @reply_timeout_option
 @output_option
 @or_standalone
@@ -109,8 +106,7 @@ def status(
 
 
 def _with_engines(view: GroupView, target: GroupTarget) -> GroupView:
-    view = asyncio.run(with_engine_status(view, target.tls, target.reply_s))
-    return replace(view, state=reported_state(view.state, has_primary=view.primary is not None))
+    return asyncio.run(with_engine_status(view, target.tls, target.reply_s))
 
 
 def _print_status(
@@ -251,7 +247,6 @@ def _or_check_standalone(command: Callable[..., None]) -> Callable[..., None]:
     help="Check only whether the group keeps its quorum without this replica. Exits with 0 if so,"
     " else 1.",
 )
-@unavailable_if_option
 @reply_timeout_option
 @output_option
 @_or_check_standalone

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.messages import RefusalKind
 from fusee.api.requests import CountRunsRequest, DeleteRequest, ListRunsRequest
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -124,11 +123,7 @@ def _open_matches(command: BulkCommand, query: str) -> tuple[list[RunRef], int]:
 
 
 def _children(target: Target, selection: Selection) -> Iterator[RunListRow]:
-    try:
-        yield from rows_with(target, PARENT, (run.id for run in selection.runs))
-    except CommandFailed as failure:
-        if failure.kind != RefusalKind.BAD_QUERY:  # The first release has no children.
-            raise
+    return rows_with(target, PARENT, (run.id for run in selection.runs))
 
 
 def _others(rows: Iterable[RunListRow], known: set[RunRef]) -> Iterator[RunRef]:

@@ -87,8 +87,7 @@ def _describe_or_successor(target: Target, name: str, ordinal: int | None) -> Ru
         if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
             raise
         behind = _describe_next_retained(target, name, ordinal)
-        # The run numbers of a chain are consecutive. An older release reports only the previous
-        # run.
+        # The run numbers of a chain are consecutive.
         first = None if behind is None else behind.first_of_chain or behind.continues
         if behind is None or first is None or first > ordinal:
             raise

@@ -126,11 +126,9 @@ class OfflineCaller:
                 )
             case requests.StatusCountsRequest(query, up_to):
                 return lambda runs: _search(runs).count_statuses(query, up_to, {}, _now_us(runs))
-            case requests.OverviewRequest(period, first, knows_patterns):
+            case requests.OverviewRequest(period, first):
                 return lambda runs: replace(
-                    _search(runs).overview(
-                        period, first, {}, _now_us(runs), knows_patterns=knows_patterns
-                    ),
+                    _search(runs).overview(period, first, {}, _now_us(runs)),
                     knows_holds=False,
                 )
             case requests.ShowRequest() as show:

@@ -10,10 +10,8 @@ import asyncio
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
-
 from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_message
-from fusee.admin.status.peer_reports import CUT_OFF_MS, hears_primary, is_normal_in, is_silent
+from fusee.admin.status.peer_reports import hears_primary, is_normal_in, is_silent
 from fusee.admin.status.poll import BRIEF_S, NoAnswer, ReplicaConnection
 from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -220,8 +218,7 @@ def _obstacle(report: StatusReply) -> str:
     if report.is_leading:
         heard = sum(peer.is_connected and not is_silent(peer.heard_ms) for peer in report.peers)
         return "" if 1 + heard >= quorum_size(len(report.members)) else "it has lost its quorum"
-    # Earlier releases do not report their timeout.
-    if hears_primary(replace(report, silence_ms=report.silence_ms or CUT_OFF_MS)):
+    if hears_primary(report):
         return ""
     return "it has no primary"
 

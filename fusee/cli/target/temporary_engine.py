@@ -7,7 +7,9 @@ import functools
 from typing import TYPE_CHECKING
 
 from fusee.admin.error_mapping import refusal_of
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
+from fusee.cli.output import print_note
 from fusee.embed.engine import Engine
 from fusee.offline.directory import read_superblock
 from fusee.runtime.backends.standalone import open_directory_backend
@@ -24,10 +26,16 @@ if TYPE_CHECKING:
 
 def temporary_engine(directory: Path, cipher: Cipher | None) -> Engine:
     """Return an engine without any code for a standalone directory. It is not open yet."""
-    if read_superblock(directory).is_of_group:
+    superblock = read_superblock(directory)
+    if superblock.is_of_group:
         raise CommandFailed(
             ExitCode.REFUSED,
             "this directory belongs to a replica; only its group can change its runs",
+        )
+    if superblock.format_level < OLDEST_LEVEL:
+        print_note(
+            f"this command migrates the directory from format level {superblock.format_level} to"
+            f" {OLDEST_LEVEL}, so the release that has written it can no longer open it"
         )
     # No admin socket: this short-lived engine has no workflows, so its answers would mislead other
     # commands.

@@ -87,7 +87,6 @@ async def control_queue(
     from fusee.client import audit  # Late imports (LI-1).
     from fusee.engine.queues.runs import change_queue, describe_queues
 
-    request.check_level(local.format_level)
     await local.admit()
     verb, bounds = request.verb, request.bounds
     await local.call_or_refuse(change_queue, local.core, verb, bounds, request.request_id)
@@ -105,7 +104,6 @@ async def append_audit(local: LocalDispatcher, request: requests.AppendAuditRequ
     """Add a worker's entry to the audit trail."""
     from fusee.client import audit  # A late import (LI-1).
 
-    request.check_level(local.format_level)
     await local.admit()
     audit.append(local, request.kind, request.entry)
     await local.committed(local.core.log.appended)
@@ -128,7 +126,6 @@ async def correct_time(
     """Report how far group time is ahead of the clocks, and record that if the request says so."""
     from fusee.client import audit  # A late import (LI-1).
 
-    request.check_level(local.format_level)
     await local.admit()
     core, corrected_us = local.core, 0
     now_us, ahead_us = core.log.now_us(), core.log.ahead_us()

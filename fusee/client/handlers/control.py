@@ -18,7 +18,7 @@ from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.reset_types import ResetResult, StoredTurns
 from fusee.engine.runs.lifecycle import is_loading
 from fusee.engine.runs.run_state import RunState
-from fusee.record.kinds import Status
+from fusee.record.kinds import Actor, Status
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
@@ -42,7 +42,7 @@ async def control_run(local: LocalDispatcher, request: requests.ControlRequest) 
         request.reason,
         request.id_or_new(local.entropy),
         is_retry=request.is_retry and request.request_id is not None,
-        by=local.actor_of(request.by, "").by,
+        by=request.by,
     )
     await local.committed(ticket)
     if result.has_changed:
@@ -154,7 +154,7 @@ def _reset_options(
         "versions_of": local.versions_of,
         "confirmed_to": request.confirmed_to,
         "is_dry_run": request.is_dry_run,
-        "actor": local.actor_of(request.by, request.reason),
+        "actor": Actor(request.by, request.reason),
     }
 
 
@@ -196,7 +196,7 @@ async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> R
     run = _find(local, workflow_id, ordinal)
     prepared = await prepare_source(local, workflow_id, run) if run and may_cut(run) else None
     await local.admit()
-    unique, actor = request.id_or_new(local.entropy), local.actor_of(request.by, request.reason)
+    unique, actor = request.id_or_new(local.entropy), Actor(request.by, request.reason)
     result, ticket = await call_prepared(
         local,
         retry,

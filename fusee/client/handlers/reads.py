@@ -231,7 +231,7 @@ async def status_counts(
 
 async def overview(local: LocalDispatcher, request: requests.OverviewRequest) -> Overview:
     """Return the open problems and the activity of workflows."""
-    found = await local.ask_store(lambda search: search.overview(*astuple(request)))
+    found = await local.ask_store(lambda search: search.overview(request.period, request.first))
     return replace(found, diagnostics=local.core.diagnostics.recent())
 
 

@@ -58,8 +58,6 @@ async def heartbeat(local: LocalDispatcher, request: requests.HeartbeatRequest) 
 async def call_broker(local: LocalDispatcher, request: requests.Request[Any]) -> Any:
     """Pass a request about remote steps to the broker."""
     local.check_usable()
-    if local.broker is None:
-        request.check_level(local.format_level)
     return await (local.broker or local.open_broker()).call(request)
 
 
@@ -67,7 +65,6 @@ async def get_namespace(local: LocalDispatcher, request: requests.NamespaceReque
     """Return the namespace of transactional steps. The first request records it (DB-1)."""
     from fusee.engine.commands import namespace  # Most applications never ask.
 
-    request.check_level(local.format_level)
     await local.admit()
     local.guarded(namespace.record_namespace, local.core, local.group_id)
     await local.committed(local.core.log.appended)
@@ -89,7 +86,6 @@ async def keys_in_use(local: LocalDispatcher, request: requests.KeysInUseRequest
 async def deleted_end(local: LocalDispatcher, request: requests.DeletedEndRequest) -> int:
     """Return when a deleted run had ended. The run store has only committed facts."""
     local.check_usable()
-    request.check_level(local.format_level)
     return local.core.table.index.deleted_end_us(request.workflow_id, request.ordinal)
 
 

@@ -1,7 +1,7 @@
 """Request the cancellation of a run (CT-1).
 
 The request is a record, and needs no code. The code receives it as `CancelledError` in a later
-turn; a held or paused run keeps it until its code runs again. It needs format level 4. To request
+turn; a held or paused run keeps it until its code runs again. To request
 it under the same ticket as other records:
 
     part = begin_cancel(core, run, reason)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.format_levels import FormatLevel
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.engine.runs.hidden_runs import hidden_groups, record_in
 from fusee.engine.runs.run_table import NAMESPACE_ID
 from fusee.record.kinds import NamespaceChosen
@@ -16,8 +16,6 @@ from fusee.record.kinds import NamespaceChosen
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.runs.run_table import RunTable
-
-_LEVEL = FormatLevel.DATABASE
 
 
 def record_namespace(core: Core, group_id: bytes) -> None:
@@ -28,7 +26,9 @@ def record_namespace(core: Core, group_id: bytes) -> None:
 
 def namespace_groups(group_id: bytes, at_us: int) -> list[bytes]:
     """Return the groups that record the namespace, for a restore."""
-    return hidden_groups(NAMESPACE_ID, 0, [NamespaceChosen(at_us, group_id.hex())], [], _LEVEL)
+    return hidden_groups(
+        NAMESPACE_ID, 0, [NamespaceChosen(at_us, group_id.hex())], [], OLDEST_LEVEL
+    )
 
 
 def read_namespace(table: RunTable) -> str:

@@ -27,10 +27,10 @@ def difference_in(
     has_arguments: bool = False,
 ) -> Difference:
     """Return how two inputs differ. After a deploy, any further field may be a new default."""
-    level = run.facts().format_level
-    found = difference_of(recorded, given, level, has_arguments=has_arguments)
+    rules = run.facts().rules
+    found = difference_of(recorded, given, rules, has_arguments=has_arguments)
     if found is Difference.OTHER and _began_under_another_build(core, run):
-        return difference_of(recorded, given, level, spans_deploy=True)
+        return difference_of(recorded, given, rules, spans_deploy=True)
     return found
 
 

@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.base.format_levels import FormatLevel
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.engine.commands.delete import delete
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
 from fusee.record.kinds import Closed, Started, Status
@@ -92,8 +92,7 @@ def end_pause(core: Core) -> None:
 
 def _records(at_us: int) -> tuple[Started, Closed]:
     # The short retention removes the run if a crash loses its deletion.
-    level = FormatLevel.BACKUP_CALLS.value
     started = Started(
-        "fusee.restore", "1", b"", bytes(16), at_us, retention_s=1, format_level=level
+        "fusee.restore", "1", b"", bytes(16), at_us, retention_s=1, format_level=OLDEST_LEVEL
     )
     return started, Closed(Status.COMPLETED, at_us)

@@ -81,7 +81,7 @@ def begin_termination(
     """Mark an open run as closed, and return its last group. Its ID is free for a new run.
 
     The caller must append the group and call `finish_termination` before any turn runs.
-    `request_id` is recorded so that a client's retry is recognized; it needs format level 4.
+    `request_id` is recorded so that a client's retry is recognized.
     """
     record_inbox(core, run)  # The journal should show the steps that have finished.
     now_us = core.log.now_us()

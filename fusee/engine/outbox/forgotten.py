@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import ClosePolicy
 
 if TYPE_CHECKING:
@@ -31,7 +30,7 @@ def report_forgotten(core: Core, run: RunState, links: Links, program: Program) 
         f"{run.key} has returned without awaiting some children, which its end terminates:"
         f" {', '.join(names[:NAMES_MAX])}{more}. Await or cancel them, or name their close policy"
     )
-    if run.facts().format_level >= FormatLevel.UNAWAITED_CHILDREN:
+    if run.facts().rules.holds_unawaited_children:
         program.take_finding(Finding("unawaited-child", text))
     else:
         core.diagnose("unawaited-child", text, run)
@@ -40,7 +39,7 @@ def report_forgotten(core: Core, run: RunState, links: Links, program: Program) 
 def inherited_children(run: RunState, links: Links) -> tuple[ChildLink, ...]:
     """Return the open children of a run that continues as new. Only its code knows their marks."""
     program = run.program
-    if program is None or run.facts().format_level < FormatLevel.UNAWAITED_CHILDREN:
+    if program is None or not run.facts().rules.holds_unawaited_children:
         return links.owned()
     marked = set(_forgotten(links, program))
     return tuple(replace(link, must_end_first=link in marked) for link in links.owned())

@@ -95,7 +95,7 @@ class ClosePolicyDue(Message, frozen=True, tag="close"):
 class ReopenChild(Message, frozen=True, tag="reopen"):
     """A retry or a reset has started run `ordinal` of the child of the call `sender` (CH-7).
 
-    It is sent to the parent, from format level 5 on (K-4).
+    It is sent to the parent.
     """
 
     child_id: str

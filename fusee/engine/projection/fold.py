@@ -19,8 +19,9 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
-from fusee.base.format_levels import FormatLevel
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import KIB
+from fusee.base.run_rules import RULES
 from fusee.log.batch import Batch, shards_and_contents
 from fusee.record.attributes import (
     DISMISSED,
@@ -177,13 +178,13 @@ SHORT_TAG_SHIFT = 14
 """Without its mark and this many low bits, a long tag is the short one."""
 
 
-def request_tag(request_id: bytes, level: int = FormatLevel.REMEMBERED_STARTS) -> int:
+def request_tag(request_id: bytes, level: int = NEWEST_LEVEL) -> int:
     """Return the part of a request ID that the row of a run of this format level stores.
 
     A short tag only finds a few candidate runs. A long one stands for the request once its run is
     deleted (ID-5).
     """
-    if level < FormatLevel.REMEMBERED_STARTS:
+    if not RULES[level].is_remembered:
         return int.from_bytes(request_id[:4])
     return LONG_TAG | int.from_bytes(request_id[:6]) >> 2
 

@@ -57,7 +57,7 @@ class Expired(NamedTuple):
         return Expired(mark.ts_us)
 
     def encode(self) -> bytes:
-        """Return the content of a mark. It needs format level 6."""
+        """Return the content of a mark."""
         return _EXPIRED.pack(*self)
 
     def ranges(self) -> list[tuple[int, int]]:

@@ -82,7 +82,7 @@ class DeadlockFinder:
                 roots += (Bound(name, key) for key in queue.full_keys)
         return roots
 
-    def search(self, *, may_lend: bool) -> Scan[tuple[bool, list[Loan]]]:
+    def search(self) -> Scan[tuple[bool, list[Loan]]]:
         """Update `deadlocks`. Return whether the next search must confirm a wait, and the loans."""
         self._earlier_facts, self._facts = self._facts, {}
         roots, before = self._roots(), self._blocked
@@ -91,7 +91,7 @@ class DeadlockFinder:
         same = {node: wait for node, wait in found.items() if before.get(node) == wait}
         confirmed = yield from find_blocked(list(same), lambda node: same.get(node, _FREE))
         self._blocked, self._earlier_facts, self._holders = found, {}, {}
-        planner = yield from self._plan_loans(confirmed if may_lend else {})
+        planner = yield from self._plan_loans(confirmed)
         left = confirmed
         if planner.loans:
             for run in planner.below_lenders:  # The other runs may borrow a slot after these.

@@ -59,7 +59,7 @@ class ItemEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """None for a restart marker, and empty for the value None."""
     void_after: int = 0
     code_void_after: int | None = None
-    """For a marker, as in `StreamRestart`. An older release ignores both."""
+    """For a marker, as in `StreamRestart`."""
 
 
 class ItemPage(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -14,7 +14,6 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
-from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ordinal, ShardId
 from fusee.engine.runs.run_index import NothingStored
 from fusee.engine.runs.run_state import FinishedRun, RunState
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
     from fusee.engine.runs.run_index import RunIndex, StoredRun
     from fusee.engine.runs.run_state import Hold
     from fusee.engine.streams.tail import ItemTail
-    from fusee.engine.timers import TimerKey
     from fusee.record.items import StreamTotals
     from fusee.record.kinds import Started
 
@@ -665,7 +663,7 @@ class RunTable:
 def _remembered_request(run: RunState | FinishedRun) -> bytes | None:
     """Return the ID of the request that started a run, if it outlasts the run's deletion."""
     started = run.facts()
-    return started.request_id if started.format_level >= FormatLevel.REMEMBERED_STARTS else None
+    return started.request_id if started.rules.is_remembered else None
 
 
 def _ignore_run(run: RunState) -> None:

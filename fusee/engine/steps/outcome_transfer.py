@@ -18,8 +18,8 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
-from fusee.base.errors import RunStoreDamaged, StepCancelled
-from fusee.base.format_levels import call_at_level
+from fusee.base.errors import RunStoreDamaged, StepCancelled, StreamLimitExceeded
+from fusee.base.run_rules import call_at_level
 from fusee.engine.ops.completion import finish_start
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
@@ -27,7 +27,7 @@ from fusee.engine.residency.stall_reports import record_stall
 from fusee.engine.runs.lifecycle import reload
 from fusee.engine.runs.run_state import AttemptState, Awaited, Forwarded, RunState
 from fusee.engine.steps.heartbeats import record_heartbeat
-from fusee.engine.streams.writes import REFUSALS, Item, count_of, read_writers, take_items
+from fusee.engine.streams.writes import Item, count_of, read_writers, take_items
 from fusee.engine.turns.inbox import has_arrived, record_undelivered
 from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.encode import encode_failure
@@ -320,7 +320,7 @@ def _accept_items(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
         items = msgspec.msgpack.decode(outcome.payload, type=list[Item])
         if take_items(core, task, outcome.writer, outcome.written, items):
             return
-    except REFUSALS as error:
+    except StreamLimitExceeded as error:
         failure = call_at_level(task.started.format_level, encode_failure, error)
         _finish_straggler(
             core, task, StepOutcome(outcome.step, True, failure, writer=outcome.writer)

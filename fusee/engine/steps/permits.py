@@ -74,11 +74,6 @@ class LimitInfo(msgspec.Struct, frozen=True):
 class RateStore(Protocol):
     """Keeps the use of rate limits across restarts and failovers."""
 
-    @property
-    def is_enabled(self) -> bool:
-        """Whether the group's format level allows writes."""
-        ...
-
     def refill_ns(self, name: str, key: str | None) -> int:
         """Return how long a bucket still needs to become full, according to the records."""
         ...
@@ -628,7 +623,7 @@ class PermitTable[W]:
         """Add a bucket to the next write, if a restart would give it too many tokens (LM-7)."""
         unrecorded_ns = bucket.promised_ns(now_ns) - max(bucket.recorded_ns, now_ns)
         is_due = is_forced or unrecorded_ns > RATE_UNRECORDED_NS_MAX
-        if is_due and self._store is not None and self._store.is_enabled:
+        if is_due and self._store is not None:
             self._unwritten[bucket] = None
 
     def _write(self, now_ns: int) -> None:

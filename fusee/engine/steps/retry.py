@@ -23,7 +23,7 @@ from fusee.base.errors import (
 )
 from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.engine.program import OpResult
 from fusee.engine.runs.run_state import Forwarded
 from fusee.record.failure.encode import decode_failure, encode_failure

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import OpKind, Outcome, Scheduled
 
 if TYPE_CHECKING:
@@ -44,7 +43,7 @@ def inherited_from_older_runs(run: RunState) -> int:
     """Return how many of a run's first signals were left unread by runs below format level 7."""
     if run.continues is None:
         return 0
-    is_older = run.facts().format_level < FormatLevel.UNKNOWN_KEYS
+    is_older = not run.facts().rules.accepts_unknown_keys
     return run.continues.unread if is_older else run.continues.older
 
 
@@ -52,6 +51,6 @@ def keeps_old_rule(run: RunState) -> bool:
     """Return whether an SDK of 0.4.0 may have refused the signal that is being offered."""
     if run.signals is None or not (number := run.signals.offered):
         return False  # A replay delivers a recorded signal.
-    is_older = run.facts().format_level < FormatLevel.UNKNOWN_KEYS
+    is_older = not run.facts().rules.accepts_unknown_keys
     is_passed_over = is_older and number in run.signals.passed_over
     return is_passed_over or number <= inherited_from_older_runs(run)

@@ -15,7 +15,6 @@ from langgraph.checkpoint.serde.types import INTERRUPT
 from langgraph.types import Command
 
 from fusee.base.errors import StepCancelled
-from fusee.base.format_levels import FormatLevel
 from fusee.integrations.frameworks import diagnose
 from fusee.integrations.langgraph.callbacks import CURRENT, Callbacks
 from fusee.integrations.langgraph.checkpointer import Checkpointer
@@ -110,10 +109,10 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     config = merge_configs(invocation.config, {"callbacks": [callbacks]})
     async with drain.watching():
         output, questions = await _invoke(invocation._replace(graph=graph, config=config), given)
-    level = cast("AttemptState", attempt.task).run.facts().format_level
+    rules = cast("AttemptState", attempt.task).run.facts().rules
     for key, value in ((OUTPUT, output), (QUESTIONS, questions)):
         stored = saver.serde.dumps_typed(value)
-        repairs = list(find_repairs(value)) if level >= FormatLevel.EXACT_GRAPH_OUTPUTS else []
+        repairs = list(find_repairs(value)) if rules.stores_exact_graph_outputs else []
         root[key] = msgspec.msgpack.encode(Returned(stored, sorted(saver.allowed), repairs))
     return zlib.compress(make_patch(copy_of(initial), thread), 1)
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import DirectoryRefused, EngineError
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, too_old
 from fusee.io.net.peers import Peers
 from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_learner
 from fusee.io.wal.files import (
@@ -129,6 +129,9 @@ class UninitializedNode:
                     return RequestRefusal(
                         RequestRefusalReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it"
                     )
+                case CreateGroup() | BecomeLearner() if question.format_level < OLDEST_LEVEL:
+                    text = too_old("the group", question.format_level)
+                    return RequestRefusal(RequestRefusalReason.LEVEL_NOT_READ, text)
                 case CreateGroup():
                     return self._create_group(question)
                 case BecomeLearner():

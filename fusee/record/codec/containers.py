@@ -13,17 +13,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.equivalents import is_converting
-from fusee.record.codec.exact import (
-    KEY,
-    MEMBERS,
-    plain_tree,
-    split_details,
-    with_details,
-    writes_exactly,
-    writes_newer_values,
-    writes_ordinary_values,
-)
+from fusee.record.codec.exact import KEY, MEMBERS, plain_tree, split_details, with_details
 from fusee.record.codec.layouts import (
     by_stored_name,
     has_moved,
@@ -222,12 +214,12 @@ class TuplePlan(Plan):
 
 def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
     """Return the dict that a `frozendict` or a subclass of dict stands for. Raises `PlanError`."""
-    if class_of(value) is frozendict and writes_newer_values():
+    if class_of(value) is frozendict and WRITER.rules.stores_newer_values:
         return dict(value)
     if not isinstance(value, dict):
         return cast("dict[Any, Any]", plan.converted(value))
     members = cast("dict[Any, Any]", value)
-    if not writes_exactly():
+    if not WRITER.rules.stores_exact_values:
         return members
     check_no_attributes(members, "dict")
     # msgspec reads the underlying dict, which has neither an OrderedDict's order nor overrides.
@@ -298,7 +290,7 @@ class DictPlan(Plan):
             try:
                 keys = [self._lower_key(key) for key in members]
             except PlanError:
-                if self.untyped_keys is None or not writes_ordinary_values():
+                if self.untyped_keys is None or not WRITER.rules.stores_ordinary_values:
                     raise
                 return with_keys(self.untyped_keys, members, self._lower_values(members))
         values: Iterable[Any] = members.values()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from fusee.record.codec.exact import writes_ordinary_values
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.plan import Plan, PlanError, class_name, class_of
 
 if TYPE_CHECKING:
@@ -93,7 +93,7 @@ def from_numpy(value: Any) -> Any:
     cls = class_of(value)
     if cls.__module__ != "numpy":
         return value
-    if cls.__name__ in ("datetime64", "timedelta64") and writes_ordinary_values():
+    if cls.__name__ in ("datetime64", "timedelta64") and WRITER.rules.stores_ordinary_values:
         return _from_numpy_time(value)
     if (builtin := plain_class(cls)) is None:
         return value

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel
+from fusee.base.run_rules import RunRules
 from fusee.record.codec.exact import is_same_payload, plain_payload
 from fusee.record.codec.plan import class_of
 
@@ -31,7 +31,7 @@ class Difference(IntEnum):
 def difference_of(
     recorded: bytes,
     given: bytes,
-    run_level: int,
+    rules: RunRules,
     *,
     has_arguments: bool = False,
     spans_deploy: bool = False,
@@ -40,10 +40,10 @@ def difference_of(
 
     With `spans_deploy`, further fields need not be empty.
     """
-    if is_same_payload(recorded, given, run_level):
+    if is_same_payload(recorded, given, rules):
         return Difference.NONE
     try:
-        if run_level < FormatLevel.EXACT_PAYLOADS:
+        if not rules.stores_exact_values:
             given = plain_payload(given)
         old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
         if has_arguments and len(old) != len(new):

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from fusee.base.format_levels import WRITER, FormatLevel, call_at_level, write_level
+from fusee.base.run_rules import FIRST_LEVELS, WRITER, RunRules, call_at_level
 from fusee.record.codec.plan import PlanError
 from fusee.record.encryption.turns import Unreadable
 
@@ -37,7 +37,6 @@ FROZEN_MARK = b'"frozen":true}]}'
 SMALL_PATCH_BYTES = 1024
 """Up to this size, the patch of a model replaces a container instead of correcting its items."""
 _DOLLAR = ord("$")
-_EXACT_LEVEL = int(FormatLevel.EXACT_PAYLOADS)
 
 Details = dict[str, Any]
 parse_with_digits = msgspec.json.Decoder(float_hook=msgspec.Raw).decode
@@ -59,35 +58,21 @@ def escaped(value: Any, keys: tuple[str, ...] = (KEY,)) -> Any:
     return members if members.keys().isdisjoint(keys) else {KEY: ("dict", members)}
 
 
-def writes_exactly() -> bool:
-    """Return whether the caller's format level stores details, and refuses to lose any."""
-    return WRITER.level >= _EXACT_LEVEL
-
-
-def writes_ordinary_values() -> bool:
-    """Return whether the caller's format level stores the values that level 7 has added."""
-    return write_level() >= FormatLevel.ORDINARY_VALUES
-
-
-def writes_newer_values() -> bool:
-    """Return whether the caller's format level stores the values that Python 3.15 has added."""
-    return write_level() >= FormatLevel.NEWER_VALUES
-
-
 def require_ordinary_values(refusal: str) -> None:
     """Raise `PlanError` below format level 7, where a run may have caught this refusal."""
-    if not writes_ordinary_values():
+    if not WRITER.rules.stores_ordinary_values:
         raise PlanError(refusal)
 
 
 def without_ordinary_values[T](function: Callable[..., T], *args: Any) -> T:
     """Call a writer as below level 7, because the code can recreate what that refuses."""
-    return call_at_level(min(write_level(), _EXACT_LEVEL), function, *args)
+    level = min(WRITER.rules.level, FIRST_LEVELS["stores_exact_values"])
+    return call_at_level(level, function, *args)
 
 
 def with_details(plain: Any, details: Details) -> Any:
     """Return the tag for a lowered value and its details. Raises `PlanError` below level 3."""
-    if not writes_exactly():
+    if not WRITER.rules.stores_exact_values:
         raise PlanError(
             "this value needs format level 3. A run that started below that level cannot store it"
             " until it continues as new, and a group cannot until `fusee cluster upgrade"
@@ -189,7 +174,7 @@ def other_details(details: Details) -> Details:
     return kept
 
 
-def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
+def is_same_payload(recorded: bytes, given: bytes, rules: RunRules) -> bool:
     """Return whether a repeated start or signal carries the value that its run has recorded.
 
     A run that began below format level 3 may have recorded the value without its details, and
@@ -201,14 +186,15 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
         bare = without_layouts(recorded), without_layouts(given)
         if (bare[0] is recorded) != (bare[1] is given):
             recorded, given = bare
-    if run_level < FormatLevel.WHOLE_INSTANCES:
+    if not rules.marks_whole_instances:
         recorded, given = without_whole_marks(recorded), without_whole_marks(given)
     if (
-        FormatLevel.EXACT_PAYLOADS <= run_level < FormatLevel.SMALL_PATCHES
+        rules.stores_exact_values
+        and not rules.stores_small_patches
         and _may_have_newer_details(recorded, given)
     ):
         return is_same_json(plain_payload(recorded), plain_payload(given))
-    if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
+    if recorded == given or rules.stores_exact_values:
         return is_same_json(recorded, given)
     try:
         return _sorted(recorded) == _sorted(plain_payload(given))

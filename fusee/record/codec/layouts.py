@@ -15,7 +15,7 @@ import sys
 from enum import Enum, Flag
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.exact import KEY, MEMBER, NAMES, split_details, with_details
 from fusee.record.codec.plan import PlanError, class_of
 
@@ -23,11 +23,6 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
 _STABLE_PACKAGES: Final = sys.stdlib_module_names | {"fusee"}
-
-
-def writes_layouts() -> bool:
-    """Return whether the caller's format level stores these details."""
-    return write_level() >= FormatLevel.VALUE_LAYOUTS
 
 
 def may_change(cls: type) -> bool:
@@ -45,7 +40,7 @@ def is_numbered(value: Any) -> bool:
 
 def member_name(value: Any) -> str | None:
     """Return the name to store for a member, or None if it needs none or has none."""
-    if not (is_numbered(value) and writes_layouts()):
+    if not (is_numbered(value) and WRITER.rules.stores_layouts):
         return None
     name: str | None = value._name_
     known = class_of(value).__members__
@@ -98,7 +93,7 @@ def names_of(cls: type, fields: Iterable[str]) -> str:
 
 def with_names(lowered: Any, names: str) -> Any:
     """Return a lowered array with the names of its fields, beside any other details."""
-    if not (names and writes_layouts()):
+    if not (names and WRITER.rules.stores_layouts):
         return lowered
     plain, details = split_details(lowered)
     return with_details(plain, {NAMES: names, **(details or {})})

@@ -17,15 +17,10 @@ from contextlib import suppress
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Literal, get_args, get_origin
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import hints
 from fusee.record.codec.exact import MEMBER, MEMBERS, NAMES
-from fusee.record.codec.layouts import (
-    has_moved,
-    member_name,
-    member_named,
-    names_of,
-    writes_layouts,
-)
+from fusee.record.codec.layouts import has_moved, member_name, member_named, names_of
 from fusee.record.codec.plan import PlanError, class_of, frozen
 
 if TYPE_CHECKING:
@@ -47,14 +42,14 @@ def member_patch(value: Any) -> _Patch:
 
 def names_patch(value: Any) -> _Patch:
     """Return what the patch of a sequence needs beside those of its items."""
-    names = _names(value) if writes_layouts() else ""
+    names = _names(value) if WRITER.rules.stores_layouts else ""
     return {NAMES: names} if names else {}
 
 
 def members_patch(items: Iterable[Any]) -> _Patch:
     """Return the patch of a set's items or a dict's keys, which cannot be changed in place."""
     listed: set[tuple[int | None, str]] = set()
-    for part in _parts(items) if writes_layouts() else ():
+    for part in _parts(items) if WRITER.rules.stores_layouts else ():
         if name := member_name(part):
             listed.add((part._value_, name))
         elif names := _names(part):

@@ -33,7 +33,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import hints, model_layouts
 from fusee.record.codec.exact import (
     MEMBER,
@@ -42,7 +42,6 @@ from fusee.record.codec.exact import (
     SMALL_PATCH_BYTES,
     other_details,
     without_ordinary_values,
-    writes_newer_values,
 )
 from fusee.record.codec.extra_attributes import (
     extra_attributes,
@@ -95,7 +94,9 @@ class Patcher:
         if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
             items = self._diff_items(range(len(copy)), original, copy)
             return items | model_layouts.names_patch(original)
-        is_mapping = issubclass(cls, dict) or (cls is frozendict and writes_newer_values())
+        is_mapping = issubclass(cls, dict) or (
+            cls is frozendict and WRITER.rules.stores_newer_values
+        )
         if is_mapping and len(original) == len(copy):
             if not any(map(self._differ, original, copy)):
                 items = self._diff_items(original, original.values(), copy.values())
@@ -142,7 +143,7 @@ class Patcher:
         try:
             return self.diff(extra, copy)
         except PlanError:
-            if write_level() < FormatLevel.PLAIN_OBJECTS:
+            if not WRITER.rules.stores_plain_objects:
                 raise
         return self.diff(_as_plain_data(extra, copy), copy)
 
@@ -177,7 +178,7 @@ class Patcher:
         try:
             typed = self._typed(class_of(owner), name, value, error)
         except PlanError:
-            if write_level() >= FormatLevel.PLAIN_OBJECTS and not error.is_final:
+            if WRITER.rules.stores_plain_objects and not error.is_final:
                 with suppress(PlanError):
                     return self.diff(_as_plain_data(value, copy), copy)
             raise
@@ -328,7 +329,7 @@ def _uses_enum_values(cls: Any) -> bool:
 
 def _is_large(data: Any) -> bool:
     """Return whether a patch should not repeat this data. Below level 8 it always does."""
-    if write_level() < FormatLevel.SMALL_PATCHES:
+    if not WRITER.rules.stores_small_patches:
         return False
     try:
         return len(write(data)) > SMALL_PATCH_BYTES

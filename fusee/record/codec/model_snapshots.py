@@ -23,9 +23,10 @@ from uuid import UUID
 
 import msgspec
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import native
 from fusee.record.codec.exact import MEMBER
-from fusee.record.codec.layouts import is_numbered, writes_layouts
+from fusee.record.codec.layouts import is_numbered
 from fusee.record.codec.losses import slots_of
 from fusee.record.codec.model_layouts import member_patch
 from fusee.record.codec.model_patches import Patch, replacement
@@ -218,7 +219,8 @@ class _Builder:
         if any(map(is_numbered, choices)):
             patch = f"{name(member_patch)}(item)"
             if all(map(is_numbered, choices)) and not issubclass(cls, Flag):  # Each has a name.
-                patch = f"({{{MEMBER!r}: item._name_}} if {name(writes_layouts)}() else {{}})"
+                has_layouts = f"{name(WRITER)}.rules.stores_layouts"
+                patch = f"({{{MEMBER!r}: item._name_}} if {has_layouts} else {{}})"
             return _Part(f"((item, {patch}) if {test} else give_up())", cls)
         leaf = native.leaf(cls, None if node["type"] == "enum" else {*choices})
         return _immutable(test, cls, leaf)

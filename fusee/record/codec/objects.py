@@ -22,15 +22,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
-from fusee.record.codec.exact import (
-    WHOLE,
-    split_details,
-    with_details,
-    writes_exactly,
-    writes_newer_values,
-)
+from fusee.record.codec.exact import WHOLE, split_details, with_details
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
 from fusee.record.codec.layouts import by_stored_name, has_moved, names_of, stored_names, with_names
 from fusee.record.codec.losses import report_attributes, slot_values, slots_of
@@ -151,15 +145,19 @@ class ObjectPlan(Plan):
             raise PlanError(f"a {self.label} lacks a field: {exc}") from None
         types = tuple(map(type, values))
         lowered = value if types in self.seen else self._lower_new(value, values, types)
-        if self.is_rewritten and lowered is value and writes_exactly():
+        if self.is_rewritten and lowered is value and WRITER.rules.stores_exact_values:
             lowered = self._rewritten(value, values, {})
-        is_whole = self.is_restorable and write_level() >= FormatLevel.WHOLE_INSTANCES
+        is_whole = self.is_restorable and WRITER.rules.marks_whole_instances
         if self.slots and (filled := slot_values(value, self.slots)):
             self._report_slots(lowered, filled)
             is_whole = False
         if self.attributes is None or self.attributes.issuperset(value.__dict__):
             return with_details(lowered, {WHOLE: True}) if is_whole else lowered
-        return self._with_attributes(value, lowered, is_whole) if writes_exactly() else lowered
+        return (
+            self._with_attributes(value, lowered, is_whole)
+            if WRITER.rules.stores_exact_values
+            else lowered
+        )
 
     def _report_slots(self, lowered: Any, filled: dict[str, Any]) -> None:
         """Report the slots that the class does not fill again when the value is read."""
@@ -395,14 +393,16 @@ class TypedDictPlan(ObjectPlan):
                 except PlanError as error:
                     raise error.at(f"[{name!r}]") from None
             # Below level 3, `NotRequired` in a quoted annotation has no effect.
-            elif field.required or (name in self.cls.__required_keys__ and not writes_exactly()):
+            elif field.required or (
+                name in self.cls.__required_keys__ and not WRITER.rules.stores_exact_values
+            ):
                 raise TypeMismatch(f"{self.label} lacks the required key {name!r}")
         for key in members:
             if key not in out:
                 raise TypeMismatch(
                     f"{self.label} does not declare the key {key!r:.80}; it would be lost"
                 )
-        if list(out) != list(members) and writes_exactly():
+        if list(out) != list(members) and WRITER.rules.stores_exact_values:
             return {key: out[key] for key in members}
         return out
 
@@ -427,7 +427,7 @@ class ExtraItemsPlan(TypedDictPlan):
         return (*self.plans, self.extra)
 
     def lower(self, value: Any) -> Any:
-        if not writes_newer_values():
+        if not WRITER.rules.stores_newer_values:
             return super().lower(value)
         members: dict[Any, Any] = value if class_of(value) is dict else plain_dict(self, value)
         declared = super().lower({key: members[key] for key in self.names if key in members})

@@ -18,8 +18,8 @@ import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import schema, varying_defaults
 from fusee.record.codec.containers import DictPlan, TuplePlan
 from fusee.record.codec.converters import Converter, add_converter
@@ -32,7 +32,6 @@ from fusee.record.codec.exact import (
     plain_payload,
     without_layouts,
     without_whole_marks,
-    writes_exactly,
 )
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.losses import clear_loss_caches
@@ -71,7 +70,7 @@ class Codec:
     """
 
     __slots__ = (
-        "_is_legacy",
+        "_is_basic",
         "annotation",
         "decode",
         "decode_stored",
@@ -88,7 +87,7 @@ class Codec:
         self, annotation: Any, plan: Plan, where: str, limit: int, *, is_result: bool = False
     ) -> None:
         lower = partial(_lower_result, plan) if is_result else plan.lower
-        self._is_legacy = False
+        self._is_basic = False
         self.has_classes = any(map(_has_fields, reachable(plan)))
         self.annotation = annotation
         self.label = label_of(annotation)
@@ -103,17 +102,17 @@ class Codec:
         self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
         self.roundtrip = _roundtripper(read, read_tagged, plan, lower, self.snapshot, where, limit)
 
-    def check_legacy(self) -> None:
+    def check_basic(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
 
         A run of those levels may have caught that error, and must get it again on replay.
         """
-        if not self._is_legacy:
+        if not self._is_basic:
             try:
-                schema.check_legacy(self.annotation)
+                schema.check_basic(self.annotation)
             except PlanError as error:
                 raise EncodeError(f"{self.where}: {error}") from error
-            self._is_legacy = True
+            self._is_basic = True
 
     def decode_from(self, source: JsonSource, data: bytes) -> Any:
         """Return the value of a payload, with the checks that apply to its source."""
@@ -278,7 +277,9 @@ def _lower_result(plan: Plan, value: Any) -> Any:
     try:
         return plan.lower(value)
     except PlanError:
-        if not writes_exactly():  # Such a level would lose details without a refusal.
+        if (
+            not WRITER.rules.stores_exact_values
+        ):  # Such a level would lose details without a refusal.
             raise
     token = is_converting.set(True)
     try:
@@ -338,7 +339,7 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
                 return plan.read_exact(data)
             except Exception:  # The general path tries other readers, or names the fault.
                 pass
-        if not is_open and _is_untyped_object(data) and writes_exactly():
+        if not is_open and _is_untyped_object(data) and WRITER.rules.stores_exact_values:
             # An object was written without annotation, as for a signal that is sent by its name.
             # A class would take the tag for an unknown field, and give every field its default.
             with suppress(PlanError):
@@ -410,7 +411,7 @@ def _or_else(read: _Read, lift: _Read) -> _Read:
         try:
             return read(data)
         except Exception:
-            if not writes_exactly():  # An older run may have caught the refusal.
+            if not WRITER.rules.stores_exact_values:  # An older run may have caught the refusal.
                 raise
             return lift(data)
 
@@ -531,7 +532,7 @@ def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:
         "store it elsewhere and pass a reference"
     )
     # A replay raises this error anew, and an older run may have passed its text to a step.
-    if write_level() >= FormatLevel.LARGE_FILES_LINK:
+    if WRITER.rules.links_large_files:
         text += "; see docs/integrate/recipes.md#large-files"
     return PayloadTooLarge(text, size=size, limit=limit, where=where)
 

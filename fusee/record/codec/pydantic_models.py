@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
 
 import msgspec
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import hints, native
 from fusee.record.codec.containers import OBJECT
 from fusee.record.codec.exact import (
@@ -32,8 +33,6 @@ from fusee.record.codec.exact import (
     require_ordinary_values,
     split_details,
     with_details,
-    writes_exactly,
-    writes_ordinary_values,
 )
 from fusee.record.codec.model_patches import Patch, Patcher, field_value
 from fusee.record.codec.model_sets import with_sorted_sets
@@ -152,7 +151,7 @@ class PydanticPlan(Plan):
             data = write(self._dump(copy, "json", by_alias=self.by_alias))
         if may_have_tag(data):  # The user's data may look like one.
             raise NotSimple
-        if not simple.is_direct and _REPLACEMENT in data and writes_ordinary_values():
+        if not simple.is_direct and _REPLACEMENT in data and WRITER.rules.stores_ordinary_values:
             raise NotSimple
         return _stored(data, patch or {}, "json", reader), copy
 
@@ -235,19 +234,19 @@ class PydanticPlan(Plan):
 
     def _write(self, value: Any, form: str) -> bytes:
         by_alias = self.by_alias and form == "json"
-        if writes_exactly() and self._may_hide_sets:
+        if WRITER.rules.stores_exact_values and self._may_hide_sets:
             value = with_sorted_sets(value)
         try:
             python = self._dump(value, "python", by_alias=by_alias)
         except TypeError:  # A set of models has no such dump, because dicts are not hashable.
-            if form == "python" or not writes_exactly():
+            if form == "python" or not WRITER.rules.stores_exact_values:
                 raise
             python = None
         if form == "python":
             return write(ANY.lower(_simplify(python)))
         nested: list[Any] = []
         written = _settle(python, self._dump(value, "json", by_alias=by_alias), nested)
-        if (python is None or nested) and writes_exactly():
+        if (python is None or nested) and WRITER.rules.stores_exact_values:
             written = self._dump(with_sorted_sets(value), "json", by_alias=by_alias)
         return write(self._ordered(written))
 
@@ -266,7 +265,7 @@ class PydanticPlan(Plan):
     def _unreadable(self, exc: Exception) -> PlanError:
         fix = "; give the field a value and a type that agree, or use fusee.register_type"
         text = f"{self.label} does not survive its own JSON: {_reason_of(exc)}"
-        return PlanError(text + fix if writes_exactly() else text)
+        return PlanError(text + fix if WRITER.rules.stores_exact_values else text)
 
 
 class AdapterPlan(PydanticPlan):
@@ -355,7 +354,9 @@ class ModelPlan(PydanticPlan):
         if cls is self.cls:
             return True
         # `Page(items=[...])` and `Page[Item](items=[...])` are equal for pydantic.
-        return (self.origin is cls or hints.generic_model(cls) is self.cls) and writes_exactly()
+        return (
+            self.origin is cls or hints.generic_model(cls) is self.cls
+        ) and WRITER.rules.stores_exact_values
 
     def lower(self, value: Any) -> Any:
         if type(value) is not self.cls and not self.accepts(value):
@@ -364,7 +365,7 @@ class ModelPlan(PydanticPlan):
                     f"expected exactly {self.label}, got its subclass {describe(value)}"
                 )
             raise self.mismatch(value)
-        if not writes_exactly():
+        if not WRITER.rules.stores_exact_values:
             return self._lower_without_patch(value)
         if self.is_row:
             for name in self.cls.model_fields:
@@ -373,7 +374,7 @@ class ModelPlan(PydanticPlan):
 
     def _ordered(self, written: Any) -> Any:
         # SQLAlchemy loads a row's fields in an order that differs between processes.
-        if self.is_row and writes_exactly():
+        if self.is_row and WRITER.rules.stores_exact_values:
             return {key: written[key] for key in (*self._fields(), *written) if key in written}
         return written
 

@@ -25,16 +25,10 @@ from uuid import UUID
 
 import msgspec
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.converters import SAFE_STRINGS, from_numpy, restore_safe_string
 from fusee.record.codec.equivalents import public_attributes
-from fusee.record.codec.exact import (
-    SENTINEL,
-    require_ordinary_values,
-    split_details,
-    with_details,
-    writes_exactly,
-    writes_ordinary_values,
-)
+from fusee.record.codec.exact import SENTINEL, require_ordinary_values, split_details, with_details
 from fusee.record.codec.layouts import is_numbered, member_named, stored_member, with_member
 from fusee.record.codec.losses import report_subclass
 from fusee.record.codec.plan import (
@@ -97,7 +91,7 @@ write = msgspec.json.Encoder(enc_hook=_write_text_form).encode
 def as_builtin(value: Any) -> Any:
     """Return a numpy scalar as its builtin value, from format level 3 on; else `value` itself."""
     plain = from_numpy(value)
-    return value if plain is value or not writes_exactly() else plain
+    return value if plain is value or not WRITER.rules.stores_exact_values else plain
 
 
 def check_no_attributes(value: Any, label: str, kept: type | None = None) -> None:
@@ -106,7 +100,7 @@ def check_no_attributes(value: Any, label: str, kept: type | None = None) -> Non
     Report what else it loses, unless it has exactly the class `kept`.
     """
     names = public_attributes(value)
-    if names and not isinstance(value, Enum) and writes_exactly():
+    if names and not isinstance(value, Enum) and WRITER.rules.stores_exact_values:
         raise PlanError(
             f"a {describe(value)} would come back as a plain {label}, without its attribute "
             f"{names[0]!r}; convert it first, or annotate its class and use fusee.register_type"
@@ -139,7 +133,7 @@ class Scalar(Plan):
             raise PlanError(f"a {type(value).__qualname__} would come back as another {self.label}")
         check_no_attributes(value, self.label)
         name = class_name(class_of(value))
-        if name in SAFE_STRINGS and writes_exactly():
+        if name in SAFE_STRINGS and WRITER.rules.stores_exact_values:
             return with_details(plain, {"text": name})
         return plain
 
@@ -258,7 +252,7 @@ class DateTimeScalar(Scalar):
             value = self._plain(value)
         if value.tzinfo is UTC and not value.fold:
             return value
-        details = zone_details(value) if writes_exactly() else None
+        details = zone_details(value) if WRITER.rules.stores_exact_values else None
         if offset and (offset.seconds % 60 or offset.microseconds):
             # RFC 3339 has whole minutes; msgspec would cut the rest and move the instant.
             try:
@@ -298,7 +292,7 @@ class TimeScalar(Scalar):
         if not isinstance(value, time):
             return self.lower(self.converted(value))
         if type(value) is not time:
-            if not writes_ordinary_values():
+            if not WRITER.rules.stores_ordinary_values:
                 raise self.mismatch(value)
             check_no_attributes(value, self.label)
             value = datetime.combine(date.min, value).timetz()
@@ -309,7 +303,11 @@ class TimeScalar(Scalar):
                     "the zone of a time is lost without its date; "
                     "store the zone's name beside a naive time"
                 )
-        return with_details(value, {"fold": 1}) if value.fold and writes_exactly() else value
+        return (
+            with_details(value, {"fold": 1})
+            if value.fold and WRITER.rules.stores_exact_values
+            else value
+        )
 
 
 class TextForm(Plan):
@@ -333,7 +331,7 @@ class TextForm(Plan):
             value = self.converted(value)
         if type(value) in self.plain:
             return value
-        if self.base(str(value)) != value and writes_exactly():
+        if self.base(str(value)) != value and WRITER.rules.stores_exact_values:
             raise PlanError(
                 f"a {describe(value)} would come back as another path; annotate its class"
             )

@@ -20,7 +20,8 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 import msgspec
 
-from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
+from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.run_rules import WRITER, call_at_level
 from fusee.record.codec import hints
 from fusee.record.codec.containers import (
     OBJECT,
@@ -95,7 +96,7 @@ _INSTEAD: dict[Any, str] = {
     range: "list[int]",
 }
 
-NOT_IN_LEGACY_RUNS = (
+NOT_A_BASIC_TYPE = (
     "cannot be stored in a run that started below format level 3; use it in new runs, after "
     "`fusee cluster upgrade --finalize`"
 )
@@ -130,9 +131,9 @@ def clear_plan_cache() -> None:
     field_names.cache_clear()
 
 
-def check_legacy(annotation: Any) -> None:
+def check_basic(annotation: Any) -> None:
     """Raise `PlanError` if format levels 1 and 2 refuse the annotation."""
-    _build_checked(annotation, _BuildState(is_legacy=True))
+    _build_checked(annotation, _BuildState(is_basic=True))
 
 
 def register(annotation: Any) -> None:
@@ -161,7 +162,7 @@ def decoder_of(
 
 def _read_custom(cls: Any, raw: Any) -> Any:
     # msgspec takes these two for custom classes. Older runs keep seeing that refusal.
-    if cls in (object, cabc.Iterable) and write_level() >= FormatLevel.EXACT_PAYLOADS:
+    if cls in (object, cabc.Iterable) and WRITER.rules.stores_exact_values:
         return raw
     try:
         return read_model(cls, raw) if hints.is_pydantic(cls) else read_text_form(cls, raw)
@@ -175,8 +176,8 @@ def _read_custom(cls: Any, raw: Any) -> Any:
 class _BuildState:
     """The state of one `plan_of` call."""
 
-    def __init__(self, *, is_legacy: bool = False) -> None:
-        self.is_legacy = is_legacy
+    def __init__(self, *, is_basic: bool = False) -> None:
+        self.is_basic = is_basic
         self.open: dict[Any, Plan] = {}
         """The plans of the classes and aliases being built, which may refer to themselves."""
         self.unions: list[UnionPlan] = []
@@ -184,8 +185,8 @@ class _BuildState:
 
     def require_level_3(self, annotation: Any) -> None:
         """Mark an annotation that format levels 1 and 2 refuse."""
-        if self.is_legacy:
-            raise PlanError(f"{hints.label(annotation)} {NOT_IN_LEGACY_RUNS}")
+        if self.is_basic:
+            raise PlanError(f"{hints.label(annotation)} {NOT_A_BASIC_TYPE}")
 
 
 def _build_checked(annotation: Any, state: _BuildState) -> Plan:
@@ -193,7 +194,7 @@ def _build_checked(annotation: Any, state: _BuildState) -> Plan:
     try:
         plan = _build(annotation, state)
         for union in state.unions[first:]:
-            _check_union(union, is_legacy=state.is_legacy)
+            _check_union(union, is_basic=state.is_basic)
     finally:
         del state.unions[first:]
     return plan
@@ -240,11 +241,11 @@ def _build_alias(alias: Any, value: Any, state: _BuildState) -> Plan:
 
 
 def _build_variable(variable: Any, state: _BuildState) -> Plan:
-    bound = (variable.__bound__ or Any) if state.is_legacy else hints.bound_of(variable)
+    bound = (variable.__bound__ or Any) if state.is_basic else hints.bound_of(variable)
     try:
         plan = _build(bound, state)
     except PlanError:
-        if state.is_legacy or not isinstance(bound, type):
+        if state.is_basic or not isinstance(bound, type):
             raise
         plan = _UNTYPED  # a protocol or an abstract class
     if plan is _UNTYPED or isinstance(plan, (ObjectPlan, ModelPlan)):
@@ -371,7 +372,7 @@ def _build_class(annotation: Any, origin: type[Any], state: _BuildState) -> Plan
 
 def _build_model(label: str, cls: Any, state: _BuildState) -> Plan:
     is_root = getattr(cls, "__pydantic_root_model__", False)
-    if not (is_root or (state.is_legacy and "root" in cls.model_fields)):
+    if not (is_root or (state.is_basic and "root" in cls.model_fields)):
         return ModelPlan(label, cls, None, _PATCHER)
     state.open[cls] = _UNTYPED
     try:
@@ -435,13 +436,13 @@ def _build_union(annotation: Any, args: tuple[Any, ...], state: _BuildState) -> 
     return union
 
 
-def _check_union(union: UnionPlan, *, is_legacy: bool) -> None:
+def _check_union(union: UnionPlan, *, is_basic: bool) -> None:
     members = [m.base_plan if isinstance(m, SubclassPlan) else m for m in union.members]
     for one, other in combinations(members, 2):
         if _differ_in_shape(one, other):
             continue
-        if is_legacy:
-            raise PlanError(f"{union.label} {NOT_IN_LEGACY_RUNS}")
+        if is_basic:
+            raise PlanError(f"{union.label} {NOT_A_BASIC_TYPE}")
         if not _differ_in_literals(one, other):
             raise PlanError(
                 f"{union.label} is ambiguous: {one.label} and {other.label} look alike in JSON; "

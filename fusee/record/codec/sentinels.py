@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.record.codec.exact import SENTINEL, split_details, with_details, writes_newer_values
+from fusee.base.format_levels import level_needed
+from fusee.base.run_rules import FIRST_LEVELS, WRITER
+from fusee.record.codec.exact import SENTINEL, split_details, with_details
 from fusee.record.codec.plan import Plan, PlanError, TypeMismatch
 from fusee.record.main_module import find_exactly, find_recorded
 
@@ -32,8 +33,8 @@ class SentinelPlan(Plan):
     def lower(self, value: Any) -> Any:
         if value is not self.value:
             raise self.mismatch(value)
-        if not writes_newer_values():
-            raise PlanError(level_needed("a sentinel", FormatLevel.NEWER_VALUES))
+        if not WRITER.rules.stores_newer_values:
+            raise PlanError(level_needed("a sentinel", FIRST_LEVELS["stores_newer_values"]))
         return with_details(None, {SENTINEL: _name_of(value)})
 
     def lift(self, raw: Any) -> Any:

@@ -32,8 +32,9 @@ import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.base.run_rules import WRITER, call_at_level
 from fusee.record.codec.caught_errors import ERROR_MARK, names_error, with_errors
 from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.members import edge_members, read_members
@@ -586,7 +587,7 @@ class CallSignature:
         return lowered
 
     def _stores_errors(self) -> bool:
-        return self.kind == "step" and write_level() >= FormatLevel.ERROR_ARGUMENTS
+        return self.kind == "step" and WRITER.rules.stores_error_arguments
 
     def _lower_one(self, param: _Param, value: Any) -> Any:
         """Lower an argument. One that holds an exception is returned as its `Raw` JSON."""
@@ -704,7 +705,7 @@ class DecoratedSignature(CallSignature):
         if not shifted or self._renames or any(p.refusal for m in shifted for p, _ in m):
             untyped: _Placed = [(self._any_args, tuple(args)), (self._any_kwargs, dict(kwargs))]
             yield [(param, values) for param, values in untyped if values]
-        if write_level() >= FormatLevel.CONVERTED_ARGUMENTS:
+        if WRITER.rules.stores_converted_arguments:
             yield from (self._with_converted(match, args, kwargs) for match in shifted)
 
     def _with_converted(
@@ -766,7 +767,7 @@ class DecoratedSignature(CallSignature):
         return -sum(param.annotated for param, _ in placed), omitted
 
 
-class LegacySignature(CallSignature):
+class BasicSignature(CallSignature):
     """The signature of a step in a run that started below format level 3.
 
     It refuses what those levels refuse, because the run may have caught the error: any annotation
@@ -778,8 +779,8 @@ class LegacySignature(CallSignature):
         for param in self._params:
             if param.refusal:
                 raise EncodeError(param.refusal)
-            param.codec.check_legacy()
-        self.result_codec.check_legacy()
+            param.codec.check_basic()
+        self.result_codec.check_basic()
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]

@@ -20,9 +20,10 @@ from uuid import UUID
 
 import msgspec
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import native
 from fusee.record.codec.containers import DictPlan, ListPlan, TuplePlan, UnionPlan
-from fusee.record.codec.exact import KEY, may_have_tag, writes_exactly
+from fusee.record.codec.exact import KEY, may_have_tag
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import class_of, reachable
 from fusee.record.codec.pydantic_models import ModelPlan
@@ -71,7 +72,7 @@ class Snapshotter:
         Without `copies`, only the JSON is of use, and only to compare it with a payload: it may be
         wrong if another thread changes the value meanwhile.
         """
-        if not writes_exactly():
+        if not WRITER.rules.stores_exact_values:
             return None
         try:
             if not self._is_built:  # Not earlier, because many codecs never write a value.

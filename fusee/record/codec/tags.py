@@ -21,20 +21,12 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from fusee.base.run_rules import WRITER
 from fusee.record.codec import sentinels
 from fusee.record.codec.containers import lift_keys, plain_dict, with_keys
 from fusee.record.codec.converters import SAFE_STRINGS
 from fusee.record.codec.equivalents import containers_for, is_converting
-from fusee.record.codec.exact import (
-    FROZEN,
-    KEY,
-    SENTINEL,
-    split_details,
-    with_details,
-    writes_exactly,
-    writes_newer_values,
-    writes_ordinary_values,
-)
+from fusee.record.codec.exact import FROZEN, KEY, SENTINEL, split_details, with_details
 from fusee.record.codec.losses import report_untyped_subclass
 from fusee.record.codec.plan import (
     SCALARS,
@@ -124,10 +116,10 @@ class AnyPlan(Plan):
             if cls is not tuple:
                 items.sort(key=write)
             return {KEY: (_ARRAY_NAMES[cls], items)}
-        if cls is frozendict and writes_newer_values():
+        if cls is frozendict and WRITER.rules.stores_newer_values:
             plain, details = split_details(self._lower_dict(dict(value)))
             return with_details(plain, {**(details or {}), FROZEN: True})
-        if cls is sentinel and writes_newer_values():
+        if cls is sentinel and WRITER.rules.stores_newer_values:
             return sentinels.lower_untyped(value)
         return self._lower_object(value)
 
@@ -142,7 +134,7 @@ class AnyPlan(Plan):
 
     def _lower_dict(self, value: dict[Any, Any]) -> Any:
         has_other_keys = value and {*map(type, value)} != {str}
-        if has_other_keys and (self._is_exact or not writes_ordinary_values()):
+        if has_other_keys and (self._is_exact or not WRITER.rules.stores_ordinary_values):
             key = next(key for key in value if type(key) is not str)
             raise PlanError(
                 f"the key {key!r:.80} is not a str; annotate the keys' type, "
@@ -166,7 +158,7 @@ class AnyPlan(Plan):
         if plan is None or not plan.accepts(value):
             if (builtin := as_builtin(value)) is not value:
                 return self.lower(builtin)
-            if name in SAFE_STRINGS and writes_exactly():
+            if name in SAFE_STRINGS and WRITER.rules.stores_exact_values:
                 return SCALAR_PLANS[str].lower(value)
             if not self._is_exact and (lowered := self._lower_as_base(value)) is not None:
                 report_untyped_subclass(value)
@@ -184,7 +176,7 @@ class AnyPlan(Plan):
 
     def _lower_as_base(self, value: Any) -> Any:
         """Lower a value as the builtin that it derives from or stands for; None if it has none."""
-        if not (writes_ordinary_values() or is_converting.get()):
+        if not (WRITER.rules.stores_ordinary_values or is_converting.get()):
             return None
         for base in class_of(value).__mro__:
             if base in _SCALAR_NAMES or base in (str, int, float):

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone, tzinfo
 from functools import cache
 from typing import TYPE_CHECKING
 
-from fusee.record.codec.exact import writes_ordinary_values
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.plan import PlanError, describe
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def zone_details(moment: datetime) -> Details:
 def _pytz_key(zone: tzinfo) -> str | None:
     """Return the name of a zone of pytz whose offset varies. It is read as a `ZoneInfo`."""
     is_pytz = type(zone).__module__ == "pytz.tzfile" and zone.utcoffset(None) is None
-    return getattr(zone, "zone", None) if is_pytz and writes_ordinary_values() else None
+    return getattr(zone, "zone", None) if is_pytz and WRITER.rules.stores_ordinary_values else None
 
 
 def restore_zone(moment: datetime, details: Details) -> datetime:

@@ -25,8 +25,8 @@ import msgspec
 from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.exceptions import add_note, assign
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.plan import class_name
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.libraries import validation_error
@@ -399,7 +399,7 @@ def _spellings(name: str) -> list[tuple[str, str]]:
         pairs = [(".".join(parts[:i]), ".".join(parts[i:])) for i in range(1, len(parts))]
         if len(parts) == 1:
             pairs = [("builtins", name)]
-    find = find_object if write_level() >= FormatLevel.EXACT_FAILURES else find_exactly
+    find = find_object if WRITER.rules.stores_exact_failures else find_exactly
     for module, qualname in list(pairs):
         found = aliased_class(f"{module}:{qualname}") or find(f"{module}:{qualname}")
         if isinstance(found, type):

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.base.errors import StepCancelled
-from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import (
     ERROR_CHAIN_MAX,
     ERROR_TEXT_BYTES_MAX,
     MIB,
     TRACEBACK_BYTES_MAX,
 )
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.converters import converter_for
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
@@ -70,7 +70,7 @@ def encode_failure(exc: BaseException) -> bytes:
     """Return the recorded form of an exception. Never raises."""
     try:
         error = _as_error(exc)
-        if write_level() < FormatLevel.EXACT_FAILURES:
+        if not WRITER.rules.stores_exact_failures:
             return write(_Version1Recorder().record(error, 0))
         return _encode_exactly(error, has_frames=True)
     except BaseException as bad:
@@ -92,7 +92,7 @@ def encode_caught(error: Exception) -> bytes:
 def _encode_exactly(error: BaseException, *, has_frames: bool) -> bytes:
     redactor = Redactor()
     recorded = (recorder := _ExactRecorder(redactor, has_frames)).record(error)
-    if write_level() >= FormatLevel.MASKED_ATTRIBUTES:
+    if WRITER.rules.masks_attributes:
         for message in recorder.messages:
             redactor.note_message(message)
     # They may also occur in texts that the first pass had written.
@@ -191,9 +191,9 @@ class _ExactRecorder:
             suppress=exc.__suppress_context__,
             run_time_class=bases is not None or is_made_at_run_time(cls),
         )
-        if len(node.bases) > 1 and write_level() >= FormatLevel.MIXED_ERROR_BASES:
+        if len(node.bases) > 1 and WRITER.rules.rebuilds_mixed_errors:
             node.mixed_bases = not issubclass(first_builtin(cls), layout_base(cls))
-            if node.mixed_bases and write_level() >= FormatLevel.MIXED_STEP_FAILURES:
+            if node.mixed_bases and WRITER.rules.marks_mixed_step_failures:
                 node.is_step_failed = True
         if issubclass(cls, BaseExceptionGroup):
             self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
@@ -225,7 +225,7 @@ class _ExactRecorder:
             node.notes.append("The converter of this error's class failed, and was not used")
         state = {name: item for name, item in _state_of(exc) if is_attribute_name(name)}
         state.pop(TEXT_ATTRIBUTE, None)
-        if FIELDS_ATTRIBUTE in state and write_level() < FormatLevel.EXACT_ERROR_FIELDS:
+        if FIELDS_ATTRIBUTE in state and not WRITER.rules.stores_unmasked_fields:
             del state[FIELDS_ATTRIBUTE]  # An earlier release would replay with the masked copy.
         adjust_state(exc, state)
         is_library = is_library_class(type(exc))

@@ -25,8 +25,8 @@ import msgspec
 
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX, KIB, MIB
+from fusee.base.run_rules import WRITER
 from fusee.record.codec.converters import converter_for
-from fusee.record.codec.exact import writes_newer_values
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
@@ -177,7 +177,7 @@ class ValueWriter:
             if is_parameter and is_credential_parameter(name):
                 return MASK
             name = name.lower()
-            is_frozen = class_of(value) is frozendict and writes_newer_values()
+            is_frozen = class_of(value) is frozendict and WRITER.rules.stores_newer_values
             if name.endswith("cookies") and (is_frozen or class_of(value) is dict):
                 self._redactor.remember(dict(cast("Any", value)))
                 return {}
@@ -223,7 +223,7 @@ class ValueWriter:
 
     def _builtin(self, value: Any, cls: type, redact: bool) -> Any:
         """Return the form of a container or a number of the standard library; None for others."""
-        tag = _TAGS.get(cls) if cls is not frozendict or writes_newer_values() else None
+        tag = _TAGS.get(cls) if cls is not frozendict or WRITER.rules.stores_newer_values else None
         if cls is list:
             return self._items(value, redact)
         if tag in _SEQUENCES:

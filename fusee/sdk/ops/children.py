@@ -13,9 +13,9 @@ import msgspec
 from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
 from fusee.base.errors import PayloadMismatch, WorkflowFailed
-from fusee.base.format_levels import FormatLevel, call_at_level, with_exact_payloads
 from fusee.base.limits import ID_BYTES_MAX
 from fusee.base.names import check_id, check_name
+from fusee.base.run_rules import FIRST_LEVELS, call_at_level
 from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.record.attributes import Attributes, changed
 from fusee.record.failure.recorded import summary_of
@@ -284,7 +284,7 @@ def default_child_id(activation: Activation) -> str:
     data = parent.encode()
     is_too_long = len(data) + len(call) > ID_BYTES_MAX
     # An older run may have caught the refusal of such an ID (CH-10).
-    if is_too_long and activation.format_level >= FormatLevel.CHILD_CHAINS:
+    if is_too_long and activation.rules.shortens_child_ids:
         parent = f"{data[:_KEPT_ID_BYTES].decode(errors='ignore')}~{hash128(data).hex()}"
     return parent + call
 
@@ -351,7 +351,7 @@ def record_child[C: "Child[Any]"](
             version = version or passed
     code = registered or (None if isinstance(workflow, str) else workflow)
     # The input belongs to a new run, so it keeps the details that this run's level may lose.
-    level = with_exact_payloads(activation.format_level)
+    level = max(activation.rules.level, FIRST_LEVELS["stores_exact_values"])
     data = b"" if encode is None else call_at_level(level, encode, registered)
     check_later_call(activation, "a child workflow")
     name = f"{workflow_name} as {workflow_id}"
@@ -367,7 +367,7 @@ def record_child[C: "Child[Any]"](
         if registered is None and version:
             remote_s = services.remote_versions.retention_s(workflow_name, version)
             retention_s = retention_s if remote_s is None else remote_s
-        is_new_run = activation.format_level >= FormatLevel.RESTARTED_CHILDREN
+        is_new_run = activation.rules.restarts_children
         is_reuse_given = is_new_run and options.reuse == "allow_failed_only"
         machine.out.append(
             ChildScheduled(
@@ -399,7 +399,7 @@ def record_child[C: "Child[Any]"](
             )
         )
         if registered is None and code is not None and encode is not None and services.is_worker():
-            mark_unchecked(machine, position, services.group_level())
+            mark_unchecked(machine, position)
     codec = None if code is None else code.signature.result_codec
     child = handle_type(activation, OpKind.CHILD, position, name, codec)
     child.id = workflow_id if recorded is None else recorded.target  # A fork has another ID.

@@ -14,7 +14,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Literal
 
 from fusee.base.errors import CodeError, PendingAtContinue
-from fusee.base.format_levels import FormatLevel
+from fusee.base.run_rules import RunRules
 from fusee.engine.program import RunOutcome, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
@@ -65,14 +65,14 @@ def _not_returned(site: str) -> str:
     )
 
 
-def check_not_in_handler(format_level: int) -> None:
+def check_not_in_handler(rules: RunRules) -> None:
     """Raise `CodeError` in a handler, whose result cannot end the run (UP-9).
 
     The journal of an older run may have a handler that passed the value on to the main task. There,
     `Activation.withdraw_continuation` undoes the call only if the handler returns the value.
     """
     kind = IN_HANDLER.get(None)
-    if kind == "signal" or (kind and format_level >= FormatLevel.RUN_ENDS):
+    if kind == "signal" or (kind and rules.refuses_continuing_in_updates):
         raise in_handler_error()
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import MapLimited
 from fusee.sdk.ops.patches import is_past_journal
 
@@ -25,7 +24,7 @@ _SIZE_MAX = 1 << 32
 
 def record_limit(activation: Activation, key: str, size: int) -> None:
     """Record the limit of a map from the decision `key` on."""
-    if activation.format_level >= FormatLevel.MAP_LIMITS and activation.check_may_record("map"):
+    if activation.rules.records_map_limits and activation.check_may_record("map"):
         activation.machine.out.append(MapLimited(key, size, activation.machine.now_us))
 
 

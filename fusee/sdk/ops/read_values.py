@@ -9,7 +9,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadError
-from fusee.base.format_levels import FormatLevel
 from fusee.record.codec.exact import FROZEN_MARK, without_layouts
 from fusee.record.kinds import ValueRead
 
@@ -20,11 +19,11 @@ if TYPE_CHECKING:
 
 def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, value: object) -> None:
     """Record a value that the code gets for the first time, unless `sent` has all of it."""
-    if not codec.has_classes or machine.facts.format_level < FormatLevel.READ_VALUES:
+    if not codec.has_classes or not machine.rules.records_read_values:
         return
     if machine.history is not None and position <= machine.history.position_last:
         return
-    if machine.facts.format_level < FormatLevel.NEWER_VALUES and FROZEN_MARK in sent:
+    if not machine.rules.stores_newer_values and FROZEN_MARK in sent:
         return  # Its step has stored a `frozendict`, which the run itself would write as a dict.
     # If the value cannot be stored, or would change when it is read again, a replay reads `sent`.
     with suppress(PayloadError):

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Protocol
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.record.kinds import ErrorSeen
 
@@ -40,7 +39,7 @@ class ErrorReceiver(Protocol):
 def record_classes(receiver: ErrorReceiver, position: int, classes: Mapping[str, bool]) -> None:
     """Record the classes of an error that the code sees for the first time; see `ErrorSeen`."""
     machine = receiver.machine
-    if classes and machine.facts.format_level >= FormatLevel.SEEN_ERRORS:
+    if classes and machine.rules.records_seen_errors:
         data = msgspec.json.encode(classes)
         machine.out.append(ErrorSeen(position, data, receiver.build(), machine.now_us))
 
@@ -48,7 +47,7 @@ def record_classes(receiver: ErrorReceiver, position: int, classes: Mapping[str,
 def first_seen(machine: Machine, position: int) -> dict[str, bool] | None:
     """Return the classes as which the code first saw an error. None if no record could say."""
     history = machine.history
-    if history is None or machine.facts.format_level < FormatLevel.SEEN_ERRORS:
+    if history is None or not machine.rules.records_seen_errors:
         return None
     record = history.errors_seen.get(position)
     return {} if record is None else _read(record.classes)

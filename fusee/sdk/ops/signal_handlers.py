@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import DecodeError, StepFailed
-from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.language import is_host
+from fusee.base.run_rules import call_at_level
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
 from fusee.journal.texts import without_handler
@@ -156,7 +156,7 @@ class SignalHandlers:
             return
         is_new = signal.name not in self.by_name
         handler = self.by_name[signal.name] = SignalHandler(
-            signal, function, activation.format_level, activation.machine.policy
+            signal, function, activation.rules.level, activation.machine.policy
         )
         if not is_new or self._is_registering or activation.continued_at is not None:
             return
@@ -303,7 +303,7 @@ class SignalHandlers:
         self.running.pop(task, None)
         error = None if task.cancelled() else task.exception()
         if error is not None and not isinstance(error, Evicted):
-            is_judged = self._activation.format_level >= FormatLevel.HANDLER_STEP_FAILURES
+            is_judged = self._activation.rules.holds_handler_failures
             self._log_failure(handler, error, loses_work=is_judged and self.failed_calls > failed)
 
     def _log_failure(

@@ -22,7 +22,7 @@ from fusee.base.errors import (
     WorkflowCancelled,
 )
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.journal.texts import undone_update, without_handler
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import encode_failure
@@ -159,11 +159,11 @@ class Updates:
 
     def validate(self, name: str, payload: bytes) -> Exception | None:
         """Return the error that refuses an update, or None if the run may accept it (UP-2)."""
-        return call_at_level(self._activation.format_level, self._validate, name, payload)
+        return call_at_level(self._activation.rules.level, self._validate, name, payload)
 
     def accept(self, name: str, update_id: str, payload: bytes) -> None:
         """Record a validated update, and run its handler until the code waits again."""
-        call_at_level(self._activation.format_level, self._accept, name, update_id, payload)
+        call_at_level(self._activation.rules.level, self._accept, name, update_id, payload)
 
     def _validate(self, name: str, payload: bytes) -> Exception | None:
         handler, queries = self.handlers[name], self._activation.queries
@@ -269,7 +269,7 @@ class Updates:
             if error is None:
                 recorded = Completed(position, Outcome.VALUE, machine.now_us, task.result())
             else:
-                failure = call_at_level(self._activation.format_level, encode_failure, error)
+                failure = call_at_level(self._activation.rules.level, encode_failure, error)
                 recorded = Completed(position, Outcome.FAILURE, machine.now_us, failure)
             machine.out.append(recorded)
         elif (error is None) != (recorded.outcome == Outcome.VALUE):
@@ -280,7 +280,7 @@ class Updates:
         """Hold the run if an update no longer succeeds. Warn if it no longer fails."""
         activation = self._activation
         machine, history = activation.machine, activation.machine.history
-        holds = machine.facts.format_level >= FormatLevel.UNDONE_UPDATES
+        holds = machine.rules.holds_undone_updates
         if error is not None and history is not None and holds:
             machine.mismatch = undone_update(machine.facts, history.scheduled[position], error)
             return

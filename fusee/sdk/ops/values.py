@@ -7,7 +7,6 @@ from random import Random
 from typing import Any, Protocol
 
 from fusee.base.errors import CodeError
-from fusee.base.format_levels import FormatLevel
 from fusee.journal.machine import Machine
 from fusee.record.kinds import Drawn, OpKind
 
@@ -126,7 +125,7 @@ class ValueSource:
         if (
             history is not None
             and not reads.is_recorded(machine, history)
-            and machine.facts.format_level >= FormatLevel.CHANGED_TIME_READS
+            and machine.rules.adapts_time_reads
             and self._run.check_may_record("now()")
             and (added := reads.upcoming(machine, history)) is not None
         ):

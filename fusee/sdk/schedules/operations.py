@@ -17,7 +17,6 @@ from fusee.base.errors import (
     WorkflowTerminated,
     WorkflowTimedOut,
 )
-from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option
 from fusee.engine.turns.accepted_inputs import Refusal
 from fusee.loop.evict import Evicted
@@ -56,13 +55,11 @@ def enters_level_5(activation: Activation) -> bool:
 
     A run that began below that level records a patch in its first live turn after the upgrade.
     """
-    level, machine = FormatLevel.SCHEDULE_BACKFILLS, activation.machine
-    if activation.format_level >= level:
+    machine = activation.machine
+    if activation.rules.has_backfill_lane:
         return True
-    if machine.history is None:
-        is_due = activation.services.group_level() >= level
-    else:
-        is_due = machine.history.has_patch(machine.next_position, _LEVEL_5_PATCH)
+    history = machine.history
+    is_due = history is None or history.has_patch(machine.next_position, _LEVEL_5_PATCH)
     return is_due and activation.patches.is_applied(_LEVEL_5_PATCH)
 
 

@@ -76,7 +76,7 @@ class Definition(msgspec.Struct, frozen=True):
     """The version of the function given to `put`. It decides among versions that have no order."""
     queue: QueueOptions | None = None
     headers: bytes = b""
-    """The encoded headers of each run. From format level 8 on (SC-15)."""
+    """The encoded headers of each run (SC-15)."""
 
 
 class Waiting(msgspec.Struct):

@@ -280,8 +280,6 @@ class SearchExecutor:
         first: str,
         held: HoldReasons,
         now_us: int,
-        *,
-        knows_patterns: bool = True,
     ) -> Overview:
         """Return the open problems, and the activity of the workflows from the name `first` on."""
         with self._read_transaction():
@@ -290,7 +288,6 @@ class SearchExecutor:
                 first,
                 now_us,
                 is_encrypted=self.is_encrypted(),
-                knows_patterns=knows_patterns,
             )
         since = instant(instant_us(found.since) - self.corrections.offset_us)
         return msgspec.structs.replace(found, since=since)

@@ -175,9 +175,7 @@ class RollupReader:
             workflows=self.workflows(),
         )
 
-    def overview(
-        self, period: Period, first: str, now_us: int, *, is_encrypted: bool, knows_patterns: bool
-    ) -> Overview:
+    def overview(self, period: Period, first: str, now_us: int, *, is_encrypted: bool) -> Overview:
         """Return the problems, and the activity of the workflows from the name `first` on."""
         names = [name for name in self.workflows() if name >= first]
         begin = now_us // (period.interval_s * 1_000_000) - period.intervals + 1
@@ -188,9 +186,7 @@ class RollupReader:
         counts = {"held": self._holds.total()}
         problems = held[:GROUPS_MAX]
         for kind in ("retrying", "failed"):
-            counts[kind], groups = self._problems(
-                kind, is_encrypted=is_encrypted, knows_patterns=knows_patterns
-            )
+            counts[kind], groups = self._problems(kind, is_encrypted=is_encrypted)
             problems += groups
         dismissed = self._execute(Sql(_GROUPS, (True, DISMISSED_STATE, *_INTERNAL)))
         return Overview(
@@ -233,7 +229,7 @@ class RollupReader:
         ]
 
     def _problems(
-        self, kind: Literal["retrying", "failed"], *, is_encrypted: bool, knows_patterns: bool
+        self, kind: Literal["retrying", "failed"], *, is_encrypted: bool
     ) -> tuple[int, list[ProblemGroup]]:
         """Return the number of runs that have one kind of problem, and their largest groups."""
         state = kind if kind == "retrying" else ""
@@ -251,7 +247,7 @@ class RollupReader:
         groups: list[ProblemGroup] = []
         for group, count in sorted(sizes.items(), key=_largest_first)[:GROUPS_MAX]:
             whole = ProblemGroup(kind, group.workflow, count, "", group.step, group.error_type)
-            if group.error_type and knows_patterns:
+            if group.error_type:
                 groups += self._by_pattern(whole, (state, *group), held[group])
             else:
                 groups.append(whole)

@@ -10,7 +10,6 @@ import msgspec
 
 from fusee.base.version import __version__
 from fusee.web.api.generators import adapt_schema
-from fusee.web.api.released_names import keep_released_names
 from fusee.web.api.route import IDEMPOTENCY_HEADER
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
@@ -78,7 +77,6 @@ def _paths_and_schemas() -> tuple[Schema, Schema]:
     paths: Schema = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
-    keep_released_names(paths, schemas)
     return paths, schemas
 
 

@@ -12,7 +12,7 @@ from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.view_history import changes_of
 from fusee.api.requests import ListLimitsRequest, ListQueuesRequest
-from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound, UpgradeRequired
+from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound
 from fusee.client.schedules import ScheduleClient
 from fusee.web.ui.formats import duration, equals, link
 from fusee.web.ui.page import Page
@@ -54,10 +54,7 @@ async def schedule_page(call: PageCall) -> Page:
 
 async def queues_page(call: PageCall) -> Page:
     """Return the list of queues."""
-    try:
-        queues = await call.target.call(ListQueuesRequest())
-    except UpgradeRequired:
-        queues = []
+    queues = await call.target.call(ListQueuesRequest())
     return Page(
         "queues.html", {"queues": queues, "bounds_text": _bounds_text, "runs_link": _runs_link}
     )

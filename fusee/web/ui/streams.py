@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from fusee.api.requests import ReadItemsRequest
-from fusee.base.errors import UpgradeRequired
 from fusee.base.limits import KIB
 from fusee.engine.reports.describe import text_of
 from fusee.record.encryption.turns import Unreadable
@@ -48,10 +47,7 @@ class StreamView(NamedTuple):
 
 async def streams_of(call: PageCall, info: RunInfo) -> tuple[list[StreamView], list[str]]:
     """Return some streams of a run, first that of the parameter `stream`, and the other names."""
-    try:
-        page = await call.target.call(ReadItemsRequest(info.id, info.ordinal, None, last=1))
-    except UpgradeRequired:  # No run has a stream yet.
-        return [], []
+    page = await call.target.call(ReadItemsRequest(info.id, info.ordinal, None, last=1))
     wanted = call.parameters.get("stream")
     names = page.streams if page.ordinal == info.ordinal else []
     names = sorted(names, key=lambda name: (name != wanted, name))

@@ -6,13 +6,13 @@ must find the worker in time.
 
 from __future__ import annotations
 
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.base.format_levels import NEWEST_LEVEL
 from sim.harness.progress import ProgressHarness
 from sim.progress.trial import Fault
 
 
 def play(play: ProgressHarness) -> None:
-    for level in (FormatLevel.SERVER_MODE, NEWEST_LEVEL):
+    for level in (4, NEWEST_LEVEL):
         play.survive(
             Fault("slow-disk", 0, 500, delay_s=0.55),
             Fault("hang", delay_s=0.08),

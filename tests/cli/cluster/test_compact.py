@@ -16,6 +16,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.local.ports import free_ports
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.limits import MIB
 from fusee.cli.main import cli
 from fusee.store.checkpoint.export import StoreBuilder, read_chunks
@@ -24,9 +25,6 @@ from tests.support import children
 from tests.support.groups.clusters import NAMES, found
 from tests.support.groups.order_group import HANG_S, OrderGroup
 from tests.support.release import (
-    PREVIOUS_RELEASE,
-    RELEASES,
-    SERVER_RELEASE,
     release_environment,
     unpack_release,
 )
@@ -418,9 +416,8 @@ def test_a_disk_without_room_is_refused(tmp_path, flooded):
         subprocess.run(["umount", place], check=True)
 
 
-def test_a_group_of_a_release_without_compaction_is_compacted_before_its_upgrade_is_final(tmp_path):
-    commit = "dc66346a"
-    release = release_environment(unpack_release(tmp_path / "release", commit))
+def test_a_group_of_the_previous_release_is_compacted_before_its_upgrade_is_final(tmp_path):
+    release = release_environment(unpack_release(tmp_path / "release"))
     with shop(tmp_path, NAMES) as group:
         for name in NAMES:
             group.start(name, release)
@@ -441,15 +438,11 @@ def test_a_group_of_a_release_without_compaction_is_compacted_before_its_upgrade
         finish_orders("old")
         restart("a")
         restart("b")
-        refused = group.command("compact")
-        assert refused.exit_code == 5
-        assert "c runs an older release of Fusee" in refused.stderr
-        restart("c")
 
         done = group.command("compact", "--trim-log")
 
         assert done.exit_code == 0, done.output
-        assert group.document("status")["format_level"] == RELEASES[commit]
+        assert group.document("status")["format_level"] == OLDEST_LEVEL
         for name in NAMES:
             restart(name, release)
         finish_orders("back")
@@ -457,9 +450,8 @@ def test_a_group_of_a_release_without_compaction_is_compacted_before_its_upgrade
         assert "damaged" not in group.logs()
 
 
-@pytest.mark.parametrize("commit", [SERVER_RELEASE, PREVIOUS_RELEASE])
-def test_a_release_opens_its_closed_directory_after_a_compaction(tmp_path, commit):
-    release = release_environment(unpack_release(tmp_path / "release", commit))
+def test_a_release_opens_its_closed_directory_after_a_compaction(tmp_path):
+    release = release_environment(unpack_release(tmp_path / "release"))
     program = [sys.executable, "-c", RELEASED_PROGRAM, tmp_path / "a"]
     subprocess.run([*program, "flood"], env=release, check=True, timeout=HANG_S)
     before = store_bytes(tmp_path / "a")

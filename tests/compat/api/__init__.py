@@ -1,9 +1,12 @@
-"""Each language's public API is compared with its releases by a tool of that language.
+"""Each language's public API is compared with the previous release's by a tool of that language.
 
 `make test-api-LANGUAGE` installs the tool, and runs `LANGUAGE_checks.py`.
 """
 
 import os
+import re
+
+from tests.support.release import ROOT
 
 
 def tool(variable):
@@ -12,19 +15,15 @@ def tool(variable):
     return os.environ[variable]
 
 
-def unexplained(differences, allowed):
-    """Return each release's differences that are not allowed, and the allowances without a use.
+def unlisted(differences, listed):
+    """Return the differences that the changelog does not list, and the entries without a use.
 
-    `differences` maps each release to what the tool has reported. `allowed` maps a difference that
-    breaks no program to the reason.
+    `listed` maps a pattern of differences to words of their entry in the changelog's first section.
     """
-    assert differences, "no release was compared"
-    reported = set().union(*differences.values())
+    section = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1]
+    used = {one: [key for key in listed if re.search(key, one)] for one in sorted(differences)}
     return [
-        *(
-            f"since {commit}: {one}"
-            for commit, found in differences.items()
-            for one in sorted(set(found) - set(allowed))
-        ),
-        *(f"allowed, but not reported: {one}" for one in allowed if one not in reported),
+        *(one for one, keys in used.items() if not keys),
+        *(f"not in the changelog: {words}" for words in listed.values() if words not in section),
+        *(f"no difference: {key}" for key in listed if not any(key in k for k in used.values())),
     ]

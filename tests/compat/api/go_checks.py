@@ -1,17 +1,19 @@
-"""apidiff finds no incompatible change in the Go SDK's modules since any release."""
+"""apidiff finds no incompatible change in the Go SDK's modules since the previous release."""
 
 from functools import cache
 
 import pytest
 
-from tests.compat.api import tool, unexplained
+from tests.compat.api import tool, unlisted
 from tests.compat.trees import copy_present, output_of, plant
-from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    unpack_release,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-COMMITS = releases_since(FIVE_LANGUAGES_RELEASE)
 MODULES = ("go", "go/fuseeotel", "go/fuseeproto")
-ALLOWED = {}
+LISTED = {}
 
 
 @cache
@@ -33,23 +35,22 @@ def differences(release, tree, modules=MODULES):
 
 
 @pytest.fixture(scope="module")
-def releases(tmp_path_factory):
-    return {one: unpack_release(tmp_path_factory.mktemp(one), one, "go") for one in COMMITS}
+def released(tmp_path_factory):
+    return unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, "go")
 
 
-def test_the_api_of_each_release_is_intact(releases, tmp_path):
+def test_the_api_of_the_release_is_intact(released, tmp_path):
     tree = copy_present(tmp_path, "go")
 
-    found = {commit: differences(release, tree) for commit, release in releases.items()}
+    found = differences(released, tree)
 
-    assert unexplained(found, ALLOWED) == []
+    assert unlisted(found, LISTED) == []
 
 
-def test_a_planted_break_is_found_against_each_release(releases, tmp_path):
+def test_a_planted_break_is_found_against_the_release(released, tmp_path):
     tree = copy_present(tmp_path, "go")
     plant(tree / "go/report/report_gen.go", 'bool           `json:"has_later_run"`', "int")
 
-    for release in releases.values():
-        found = differences(release, tree, ["go"])
+    found = differences(released, tree, ["go"])
 
-        assert "go: ./report.RunSummary.HasLaterRun: changed from bool to int" in found
+    assert "go: ./report.RunSummary.HasLaterRun: changed from bool to int" in found

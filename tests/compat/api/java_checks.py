@@ -7,15 +7,17 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.compat.api import tool, unexplained
+from tests.compat.api import tool, unlisted
 from tests.compat.trees import copy_present, output_of, plant
-from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    unpack_release,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-COMMITS = releases_since(FIVE_LANGUAGES_RELEASE)
 SOURCES = ("java/src/main", "java/src/generated", "java/spring-boot-starter/src/main")
 QUICK_JVM = "-XX:TieredStopAtLevel=1"
-ALLOWED = {}
+LISTED = {}
 
 
 @pytest.fixture(scope="module")
@@ -69,26 +71,26 @@ def name_of(owner, part):
 
 
 @pytest.fixture(scope="module")
-def releases(tmp_path_factory, libraries):
-    trees = {one: unpack_release(tmp_path_factory.mktemp(one), one, "java") for one in COMMITS}
-    return {commit: build(tree, libraries) for commit, tree in trees.items()}
+def released(tmp_path_factory, libraries):
+    return build(
+        unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, "java"), libraries
+    )
 
 
-def test_the_api_of_each_release_is_intact(releases, libraries, tmp_path):
+def test_the_api_of_the_release_is_intact(released, libraries, tmp_path):
     new = build(copy_present(tmp_path, *SOURCES), libraries)
 
-    found = {commit: differences(old, new, libraries) for commit, old in releases.items()}
+    found = differences(released, new, libraries)
 
-    assert unexplained(found, ALLOWED) == []
+    assert unlisted(found, LISTED) == []
 
 
-def test_a_planted_break_is_found_against_each_release(releases, libraries, tmp_path):
+def test_a_planted_break_is_found_against_the_release(released, libraries, tmp_path):
     tree = copy_present(tmp_path, *SOURCES)
     record = tree / "java/src/generated/fusee/report/RunTree.java"
     plant(record, "public record RunTree(", "public record RunTree(long added,")
     new = build(tree, libraries)
 
-    for old in releases.values():
-        found = differences(old, new, libraries)
+    found = differences(released, new, libraries)
 
-        assert any(one.startswith("CONSTRUCTOR_REMOVED: fusee.report.RunTree ") for one in found)
+    assert any(one.startswith("CONSTRUCTOR_REMOVED: fusee.report.RunTree ") for one in found)

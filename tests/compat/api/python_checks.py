@@ -1,4 +1,4 @@
-"""griffe finds no change in the public Python API that breaks a program of any release."""
+"""griffe finds no change in the public Python API that breaks a program of the previous release."""
 
 import gc
 import re
@@ -6,16 +6,20 @@ import re
 import griffe
 import pytest
 
-from tests.compat.api import unexplained
-from tests.compat.api.python_allowed import ALLOWED
+from tests.compat.api import unlisted
 from tests.compat.surface import INTERNAL, NOT_CONSTRUCTED
 from tests.compat.trees import copy_present, plant
-from tests.support.release import RELEASES, unpack_release
+from tests.support.release import PREVIOUS_RELEASE, unpack_release
 
 pytestmark = pytest.mark.real
 INTEGRATIONS = ("django", "openai_agents", "pydantic_ai", "sqlalchemy", "starlette")
 MODULES = ("fusee", "fusee.testing", *(f"fusee.integrations.{name}" for name in INTEGRATIONS))
 Kind = griffe.BreakageKind
+LISTED = {
+    r"\(strict=False\) has become": "A diagnostic that can mean a wrong result",
+    r"\(deploy_check=False\) has become": "Replicas and workers make [the deploy check]",
+    "record_errors_on_close": "`record_errors_on_close`",
+}
 
 
 def public_api(tree):
@@ -101,20 +105,19 @@ def differences(old, new):
 
 
 @pytest.fixture(scope="module")
-def releases(tmp_path_factory):
-    trees = {one: unpack_release(tmp_path_factory.mktemp(one), one, "docs") for one in RELEASES}
-    return {commit: public_api(tree) for commit, tree in trees.items()}
+def released(tmp_path_factory):
+    return public_api(unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, "docs"))
 
 
-def test_the_api_of_each_release_is_intact(releases, tmp_path):
+def test_the_api_of_the_release_is_intact(released, tmp_path):
     new = public_api(copy_present(tmp_path, "fusee", "docs/api"))
 
-    found = {commit: differences(old, new) for commit, old in releases.items()}
+    found = differences(released, new)
 
-    assert unexplained(found, ALLOWED) == []
+    assert unlisted(found, LISTED) == []
 
 
-def test_planted_breaks_are_found_against_each_release(releases, tmp_path):
+def test_planted_breaks_are_found_against_the_release(released, tmp_path):
     tree = copy_present(tmp_path, "fusee", "docs/api")
     plant(tree / "fusee/sdk/context.py", "def uuid4(", "def renamed(")
     plant(tree / "fusee/__init__.py", '    "Retry",\n', "")
@@ -123,9 +126,8 @@ def test_planted_breaks_are_found_against_each_release(releases, tmp_path):
     plant(tree / "fusee/engine/reports/describe.py", head, f"{head}    added: int\n")
     new = public_api(tree)
 
-    for old in releases.values():
-        assert differences(old, new) >= {
-            "Context.uuid4: Public object was removed",
-            "Retry: Public object was removed",
-            "RunInfo.__init__(added): Parameter was added as required",
-        }
+    assert differences(released, new) >= {
+        "Context.uuid4: Public object was removed",
+        "Retry: Public object was removed",
+        "RunInfo.__init__(added): Parameter was added as required",
+    }

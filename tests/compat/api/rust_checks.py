@@ -5,13 +5,15 @@ import shutil
 
 import pytest
 
-from tests.compat.api import tool, unexplained
+from tests.compat.api import tool, unlisted
 from tests.compat.trees import CARGO_TARGET, copy_present, output_of, plant, run
-from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    unpack_release,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-COMMITS = releases_since(FIVE_LANGUAGES_RELEASE)
-ALLOWED = {}
+LISTED = {}
 
 
 def document(tree):
@@ -49,25 +51,23 @@ def differences(old, new):
 
 
 @pytest.fixture(scope="module")
-def releases(tmp_path_factory):
-    trees = {one: unpack_release(tmp_path_factory.mktemp(one), one, "rust") for one in COMMITS}
-    return {commit: document(tree) for commit, tree in trees.items()}
+def released(tmp_path_factory):
+    return document(unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, "rust"))
 
 
-def test_the_api_of_each_release_is_intact(releases, tmp_path):
+def test_the_api_of_the_release_is_intact(released, tmp_path):
     new = document(copy_present(tmp_path, "rust"))
 
-    found = {commit: differences(old, new) for commit, old in releases.items()}
+    found = differences(released, new)
 
-    assert unexplained(found, ALLOWED) == []
+    assert unlisted(found, LISTED) == []
 
 
-def test_a_planted_break_is_found_against_each_release(releases, tmp_path):
+def test_a_planted_break_is_found_against_the_release(released, tmp_path):
     tree = copy_present(tmp_path, "rust")
     plant(tree / "rust/src/generated/report.rs", "pub has_later_run:", "pub renamed:")
     new = document(tree)
 
-    for old in releases.values():
-        found = differences(old, new)
+    found = differences(released, new)
 
-        assert "struct_pub_field_missing: field has_later_run of struct RunSummary" in found
+    assert "struct_pub_field_missing: field has_later_run of struct RunSummary" in found

@@ -1,4 +1,4 @@
-"""The TypeScript examples of each release compile against the present SDK's declarations."""
+"""The TypeScript examples of the last release compile against the present SDK's declarations."""
 
 import json
 import re
@@ -6,15 +6,18 @@ import shutil
 
 import pytest
 
-from tests.compat.api import unexplained
+from tests.compat.api import unlisted
 from tests.compat.trees import copy_present, output_of, run
-from tests.support.release import ROOT, TYPESCRIPT_RELEASE, releases_since, unpack_release
+from tests.support.release import (
+    PREVIOUS_RELEASE,
+    ROOT,
+    unpack_release,
+)
 
 pytestmark = pytest.mark.real
-COMMITS = releases_since(TYPESCRIPT_RELEASE)
 MODULES = ROOT / "typescript/node_modules"
 TSC = MODULES / ".bin/tsc"
-ALLOWED = {}
+LISTED = {}
 OPTIONS = {
     "target": "ES2023",
     "lib": ["ES2023", "ESNext.Disposable", "ES2024.String"],
@@ -50,42 +53,36 @@ def collect_examples(release, folder):
 
 @pytest.fixture(scope="module")
 def compiled(tmp_path_factory):
-    """Return a project with the SDK's declarations, and a folder of examples for each release."""
+    """Return a project with the SDK's declarations, and the release's examples."""
     project = copy_present(tmp_path_factory.mktemp("project"), "typescript")
     (project / "node_modules").symlink_to(MODULES)
     output_of(project, TSC, "-p", "typescript/tsconfig.build.json", "--emitDeclarationOnly")
-    for commit in COMMITS:
-        paths = "docs", "examples", "typescript/test"
-        release = unpack_release(tmp_path_factory.mktemp(commit), commit, *paths)
-        collect_examples(release, project / commit)
+    paths = "docs", "examples", "typescript/test"
+    release = unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, *paths)
+    collect_examples(release, project / "release")
     (project / "package.json").write_text('{"type": "module"}')
-    settings = {"compilerOptions": OPTIONS, "include": COMMITS}
+    settings = {"compilerOptions": OPTIONS, "include": ["release"]}
     (project / "tsconfig.json").write_text(json.dumps(settings))
     return project
 
 
 def differences(project):
-    """Return the compiler's errors in the examples of each release."""
+    """Return the compiler's errors in the examples."""
     done = run(project, TSC, "--pretty", "false", "--listFiles")
     errors = [line for line in done.stdout.splitlines() if re.search(r"\berror TS\d+", line)]
     assert bool(errors) == bool(done.returncode), done.stdout + done.stderr
-    assert [one for one in errors if not one.startswith(tuple(COMMITS))] == []
-    for commit in COMMITS:
-        assert done.stdout.count(f"{project}/{commit}/") >= 10, f"{commit} has too few examples"
-    return {
-        commit: {one.partition("/")[2] for one in errors if one.startswith(commit)}
-        for commit in COMMITS
-    }
+    assert [one for one in errors if not one.startswith("release/")] == []
+    assert done.stdout.count(f"{project}/release/") >= 10, "the release has too few examples"
+    return {one.removeprefix("release/") for one in errors}
 
 
-def test_the_examples_of_each_release_compile(compiled):
-    assert unexplained(differences(compiled), ALLOWED) == []
+def test_the_examples_of_the_release_compile(compiled):
+    assert unlisted(differences(compiled), LISTED) == []
 
 
-def test_a_planted_break_is_found_in_the_examples_of_each_release(compiled, tmp_path):
+def test_a_planted_break_is_found_in_the_examples_of_the_release(compiled, tmp_path):
     project = shutil.copytree(compiled, tmp_path / "project", symlinks=True)
     declarations = project / "typescript/dist/workflow/context.d.ts"
     declarations.write_text(declarations.read_text().replace("    sleep(", "    renamed("))
 
-    for found in differences(project).values():
-        assert any("Property 'sleep' does not exist" in one for one in found)
+    assert any("Property 'sleep' does not exist" in one for one in differences(project))

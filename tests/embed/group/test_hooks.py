@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 import fusee
-from fusee.base.format_levels import FormatLevel
 from tests.embed.group.test_calls import three
 from tests.embed.group.test_later_calls import set_level
 from tests.embed.hooks.tenants import INTERCEPTORS, WORKFLOWS, family, go, setting, tenant
@@ -29,7 +28,7 @@ async def test_the_headers_of_a_forwarded_start_survive_a_failover():
 @in_loop
 async def test_a_group_below_level_5_refuses_only_the_starts_with_headers():
     async with three(*WORKFLOWS, expense, interceptors=INTERCEPTORS) as (_, replicas):
-        set_level(replicas, FormatLevel.HEADERS - 1)
+        set_level(replicas, 5 - 1)
 
         for replica in replicas[:2]:
             refusal = pytest.raises(fusee.UpgradeRequired, match="a start with headers needs")

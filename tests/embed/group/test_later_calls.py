@@ -8,11 +8,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from fusee import Completion, Context, PayloadMismatch, UpgradeRequired, WorkflowFailed, workflow
-from fusee.base.format_levels import FormatLevel
 from tests.embed.group.test_calls import three
 from tests.support.aio import in_loop
 
-REFUSING, ALLOWING = FormatLevel.LATER_CALLS - 1, FormatLevel.LATER_CALLS
+REFUSING, ALLOWING = 5 - 1, 5
 
 
 @workflow

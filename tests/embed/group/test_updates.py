@@ -7,7 +7,6 @@ import asyncio
 import pytest
 
 import fusee
-from fusee.base.format_levels import FormatLevel
 from tests.embed.group.test_calls import three
 from tests.embed.messages.test_updates import account, add, bonus, end, release, slow_add, total
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead
@@ -74,7 +73,7 @@ async def test_a_caller_waits_for_a_long_handler_across_a_failover(loop: LoopAhe
 async def test_a_group_below_the_level_refuses_before_anything_is_recorded():
     async with three(account) as (group, replicas):
         for replica in replicas:
-            replica.format_level = FormatLevel.UPDATES - 1
+            replica.format_level = 4 - 1
         await replicas[0].engine.start(account, "old")
 
         for replica in replicas[:2]:
@@ -84,6 +83,6 @@ async def test_a_group_below_the_level_refuses_before_anything_is_recorded():
                 await replica.engine.signal_with_start(account, "new", bonus, 1)
         assert (await replicas[0].engine.count()).total == 1
         for replica in replicas:
-            replica.format_level = FormatLevel.UPDATES
+            replica.format_level = 4
 
         assert await group.finish(replicas[1].engine.get(account, "old").update(add, 1)) == 2

@@ -3,7 +3,6 @@
 import pytest
 
 import fusee
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import Scheduled
 from sim.harness.engine_group import Group
@@ -32,7 +31,7 @@ async def test_the_target_is_described_whatever_the_signal_is_called(hotel_id: s
         assert [entry.name for entry in await run.journal()] == [f"ready to ship to {hotel_id}"]
 
 
-@pytest.mark.parametrize(("level", "target"), [(2, ""), (FormatLevel.MESSAGE_TARGETS, "hotel-9")])
+@pytest.mark.parametrize(("level", "target"), [(2, ""), (3, "hotel-9")])
 @in_loop
 async def test_only_a_group_of_level_3_records_the_target(level: int, target: str) -> None:
     group = Group()

@@ -5,13 +5,12 @@ import asyncio
 import pytest
 
 from fusee import Context, workflow
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import SignalReceived
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened, records_in
 from tests.support.run_levels import started_at
 
-pytestmark = pytest.mark.since_level(FormatLevel.RANKED_RACES, "ranked races")
+pytestmark = pytest.mark.since_level(9, "ranked races")
 
 
 async def first_of(*racers):
@@ -68,7 +67,7 @@ async def test_the_earliest_arrival_wins_also_after_a_crash(events, result, in_t
 
 @in_loop
 async def test_an_older_run_keeps_its_order():
-    with started_at(FormatLevel.RANKED_RACES - 1):
+    with started_at(9 - 1):
         assert (await play(["accepted", "deadline"]))[0] == "expired"
 
 

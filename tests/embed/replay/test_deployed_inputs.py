@@ -8,7 +8,6 @@ from itertools import count, cycle
 import pytest
 
 from fusee import Context, workflow
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import Scheduled
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -171,7 +170,7 @@ async def test_settings_make_a_warning_of_such_an_input(caplog, settings):
 @pytest.mark.parametrize("change", [VARYING, PAGED], ids=["varying", "paged"])
 @in_loop
 async def test_a_run_of_an_earlier_level_is_held_for_neither(change):
-    with started_at(FormatLevel.REPLAYED_INPUTS - 1):
+    with started_at(9 - 1):
         log = await recorded(change[0], "v1")
 
     async with replayed(log, change[1], "v2") as world:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from tests.compat.stored import unpack
 from tests.support.children import environment
-from tests.support.release import old_python_environment, python_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -93,7 +94,7 @@ def run_store(folder: Path, way: str, variables: dict[str, str]) -> str:
     (folder / "billing.py").write_text(BILLING)
     variables["PYTHONPATH"] += f":{folder}"
     done = subprocess.run(
-        [python_of(variables), *WAYS[way]],
+        [sys.executable, *WAYS[way]],
         cwd=folder,
         env=variables,
         capture_output=True,
@@ -117,7 +118,7 @@ def test_a_run_goes_on_however_its_file_is_loaded(tmp_path: Path, first: str, se
 def test_a_run_that_the_release_began_finds_its_values_but_keeps_its_step_names_and_errors(
     tmp_path: Path,
 ) -> None:
-    run_store(tmp_path, "script", old_python_environment(tmp_path / "release"))
+    unpack("programs/script", tmp_path)
 
     # As in the release, an error of the script is a `StepFailed` once the file is imported.
     assert run_store(tmp_path, "import", environment()) == "3 Stock.take\n"

@@ -9,7 +9,6 @@ from fusee import Context, Engine, UpgradeRequired, WorkflowCancelled, WorkflowF
 from fusee.base.diagnostics.entry import LINES_PER_HOUR_MAX, Finding
 from fusee.base.diagnostics.policy import DEFAULT_POLICY
 from fusee.base.diagnostics.tracker import Tracker
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.runs.lifecycle import reload
 from fusee.node.memory_log import MemoryLog
 from fusee.testing import Simulator
@@ -242,7 +241,7 @@ async def test_without_the_check_a_move_is_only_logged(caplog):
 @in_loop
 async def test_before_an_upgrade_is_finalized_only_a_repeated_call_is_held(caplog):
     async with opened(*WORKFLOWS, storage=MemoryLog()) as world:
-        world.engine.runtime.core.log.format_level = FormatLevel.MOVED_INPUTS - 1
+        world.engine.runtime.core.log.format_level = 6 - 1
         run = await start(world.engine, "ab.c.d")
         replay(world.engine, "ba.c.d")
         await run.signal("go")

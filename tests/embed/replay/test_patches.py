@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, Query, Signal, WorkflowFailed, workflow
-from fusee.base.format_levels import FormatLevel
 from fusee.record.kinds import Patched
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -212,7 +211,7 @@ def pay_asking(places):
 async def test_an_older_run_that_gets_both_answers_at_two_places_warns_once(
     places, warnings, caplog
 ):
-    with started_at(FormatLevel.SHARED_PATCHES - 1):
+    with started_at(9 - 1):
         log = await first_round(pay_asking(""))
     for _ in range(2):  # The second engine replays the change of the answer.
         async with opened(pay_asking(places), log=log, strict=False) as world:

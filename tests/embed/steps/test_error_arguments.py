@@ -9,7 +9,7 @@ import pydantic
 import pytest
 
 import fusee
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import step_signature
 from fusee.testing import Replayer

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 import fusee
 from fusee import Context, Engine, QueryFailed, RetriesExhausted, Retry, WorkflowFailed
-from fusee.base.format_levels import call_at_level
+from fusee.base.run_rules import call_at_level
 from tests.embed.group.test_calls import three
 from tests.support import error_fields as app
 from tests.support.aio import in_loop

@@ -17,7 +17,6 @@ from fusee import (
     step,
     workflow,
 )
-from fusee.base.format_levels import FormatLevel
 from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.streams.read import MARKERS_MAX, find_page
 from fusee.record.items import RUN_OFFSETS
@@ -118,7 +117,7 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
         for restarts in (True, "all"):
             assert kept(await collect(run.read(url, restarts=restarts))) == ["u"]
         # An older primary would refuse the offsets of the other markers.
-        page = find_page(table, "a", 1, "tokens", entries[2].offset, level=FormatLevel.STREAMS)
+        page = find_page(table, "a", 1, "tokens", entries[2].offset, level=5)
         assert [(one.offset, one.position) for one in page.entries] == [(RUN_OFFSETS, 3)]
         for offset in (RUN_OFFSETS // 2, 2 * RUN_OFFSETS - 1):
             with pytest.raises(ValueError, match="no item of 'a' has the offset"):
@@ -155,7 +154,7 @@ async def test_a_retry_voids_what_the_code_wrote_about_a_failed_step(half):
 class WithoutBounds:
     """A caller whose markers lack `void_after`, as those of a primary on 0.3.0 do."""
 
-    format_level = FormatLevel.STREAMS
+    format_level = 5
 
     def __init__(self, caller):
         self._caller = caller

@@ -1,4 +1,4 @@
-"""A worker or client of a small application. It uses only the public API of `SERVER_RELEASE`.
+"""A worker or client of a small application. It uses only the API of the previous release.
 
     python -m tests.support.apps.order_worker DIR URL worker|client
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +15,7 @@ from click.testing import CliRunner, Result
 from fusee.cli.main import cli
 from tests.support import children
 from tests.support.groups.clusters import NAMES, free_addresses
-from tests.support.release import ROOT, python_of
+from tests.support.release import ROOT
 from tests.support.waiting import wait_until
 
 HANG_S = 180
@@ -49,7 +50,7 @@ class OrderGroup:
             (self.directory / f"{name}.log").open("ab") as log,
         ):
             self.processes[name] = subprocess.Popen(
-                [python_of(environment), *command],
+                [sys.executable, *command],
                 cwd=ROOT,
                 env=environment or children.environment(),
                 stdin=subprocess.PIPE,

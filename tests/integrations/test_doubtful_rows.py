@@ -1,10 +1,8 @@
 """The outbox delivers a row that has certainly not arrived, and guesses nothing after a restore."""
 
-from dataclasses import replace
-
 import pytest
 
-from fusee import Context, Engine, UpgradeRequired, workflow
+from fusee import Context, Engine, workflow
 from fusee.testing import Simulator
 from tests.archive.helpers import beside, document
 from tests.encryption.canaries import KEY
@@ -19,11 +17,11 @@ from tests.web.test_api import mounted
 @on_sqlite
 @with_one_driver
 @pytest.mark.parametrize(
-    ("written_s", "level", "is_delivered"),
-    [(3600, 7, True), (3600, 6, False), (30, 7, False), (-30, 7, False)],
+    ("written_s", "is_delivered"),
+    [(3600, True), (30, False), (-30, False)],
 )
 def test_a_row_of_a_dead_relay_is_delivered_if_the_expired_run_had_ended_before_it(
-    app, written_s, level, is_delivered
+    app, written_s, is_delivered
 ):
     """`written_s` counts from the end of that run. Half a minute may be an error of the clock."""
 
@@ -32,7 +30,6 @@ def test_a_row_of_a_dead_relay_is_delivered_if_the_expired_run_had_ended_before_
         await run.result()
         created_us = int(((await run.describe()).closed_at.timestamp() + written_s) * 1e6)
         await sim.advance("2h")
-        sim.world.settings = replace(sim.world.settings, format_level=level)
         await sim.restart()
         write(app, "start", mail, "a", "later")
         app.query(f"UPDATE fusee_outbox SET attempts = 1, created_us = {created_us}")
@@ -124,18 +121,14 @@ async def test_a_request_over_http_decides_too(app, tmp_path):
 @on_sqlite
 @with_one_driver
 @in_loop
-async def test_the_command_decides_once_level_7_is_finalized(app, tmp_path):
+async def test_the_command_decides_too(app, tmp_path):
     bonus = two_writes(app)
     async with forgetting(tmp_path, bonus) as engine:
         await finish(await ask(app, engine, bonus))
 
     async with restored(tmp_path, bonus) as engine:
-        run, log = await ask(app, engine, bonus), engine.runtime.core.log
+        run = await ask(app, engine, bonus)
         await until(run.describe, lambda info: info.held == HELD)
-        log.format_level = 6
-        with pytest.raises(UpgradeRequired, match="level 7"):
-            await run.retry(start="repeat")
-        log.format_level = 7
 
         directory = tmp_path / "restored"
         await beside(document, "runs", "retry", "ann", "--start", "repeat", "--dir", directory)

@@ -1,0 +1,3 @@
+"""Fixtures for the tests of stored data."""
+
+from tests.compat.stored import group_ports  # noqa: F401
