@@ -96,7 +96,7 @@ func newSearch(route, query string, match Search) request {
 
 // Complete gives an [AwaitCompletion] its result.
 func (c *Client) Complete(ctx context.Context, token string, value any) error {
-	return c.sendValue(ctx, value, "completions", token)
+	return c.sendValue(ctx, c.codec, value, "completions", token)
 }
 
 // Fail makes an [AwaitCompletion] fail with [ErrCompletionFailed].
@@ -106,11 +106,11 @@ func (c *Client) Fail(ctx context.Context, token, message string) error {
 
 // Heartbeat reports that the work of a completion token continues. The details may be nil.
 func (c *Client) Heartbeat(ctx context.Context, token string, details any) error {
-	return c.sendValue(ctx, details, "completions", token, "heartbeat")
+	return c.sendValue(ctx, values.WithoutZones(c.codec), details, "completions", token, "heartbeat")
 }
 
-func (c *Client) sendValue(ctx context.Context, value any, path ...string) error {
-	data, err := encoded(values.EncodeDynamic(c.codec, value, c.transport.reportLoss))
+func (c *Client) sendValue(ctx context.Context, codec Codec, value any, path ...string) error {
+	data, err := encoded(values.EncodeDynamic(codec, value, c.transport.reportLoss))
 	if err != nil {
 		return err
 	}

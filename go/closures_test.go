@@ -28,9 +28,6 @@ func TestALoopMayRepeatACallWithAnotherClosure(t *testing.T) {
 		"interfaces": func(ctx *fusee.Context, key string) (string, error) {
 			return fusee.Step(ctx, "pay", payer(&account{key}).pay, 5)
 		},
-		"an option without effect": func(ctx *fusee.Context, key string) (string, error) {
-			return fusee.Step(ctx, "pay", payTo(key), 5, fusee.StepOptions{FixedOrder: true})
-		},
 		"completions": func(ctx *fusee.Context, key string) (string, error) {
 			return fusee.AwaitCompletion[string](ctx, "pay", func(ctx context.Context, c fusee.Completion) error {
 				return engine.Complete(ctx, c.Token, key)

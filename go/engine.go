@@ -20,8 +20,7 @@ type Config struct {
 	Workflows []Definition
 	Queues    []Queue
 	Limits    []Limit
-	// Codec converts values. Choose [StandardCodec] for a new program. The default differs from that
-	// only in that it writes a nil slice or map as an empty one.
+	// Codec converts values. The default writes them as encoding/json does.
 	Codec Codec
 
 	// Each diagnostic that can mean a wrong result is an error, unless Settings has "strict": false.
@@ -117,7 +116,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
 		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)
 	}
-	open.Features = []string{"batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"}
+	open.Features = []string{"batches", "busy_poll", "loaded_max", "read", "run_calls"}
 	open.StepThreads = true
 	s, err := openSession(ctx, config, open, nil)
 	if err != nil {

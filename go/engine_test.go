@@ -148,11 +148,11 @@ func TestAProgramFindsTheBundleAndASignalEndsBoth(t *testing.T) {
 
 func TestOpenSaysWhatIsWrong(t *testing.T) {
 	t.Parallel()
-	older := `echo '{"type":"hello","protocol":1,"version":"0.3.0"}'; read line`
+	older := `"$0" "$@" | sed -u '1s/,"zones"//'`
 	bad := fusee.Workflow[private, int]("bad").Define(func(*fusee.Context, private) (int, error) { return 0, nil })
 	for want, config := range map[string]fusee.Config{
 		"make bundle":          {Command: []string{filepath.Join(t.TempDir(), "fusee")}},
-		"of Fusee 0.3.0":       {Command: []string{"sh", "-c", older}},
+		"upgrade the host":     {Command: []string{"sh", "-c", older, command().Path}},
 		"last words":           {Command: []string{"sh", "-c", "echo last words >&2"}},
 		"no_such_setting":      {Settings: map[string]any{"no_such_setting": 1}},
 		"must not be negative": {Workflows: []fusee.Definition{Counter.Define(counter, fusee.WorkflowOptions{Retention: -1})}},

@@ -126,8 +126,6 @@ func (f *Future[T]) get() (T, error) {
 func (f *Future[T]) Outcome() (zero T, _ error) {
 	x := f.p.x.ctx.act()
 	switch {
-	case !x.session.hasOutcomes:
-		x.refuse("a call of Outcome, which needs the host of the SDK's release")
 	case !f.p.isCancelled || f.p.tasks != nil:
 		return f.get()
 	case f.p.id == 0:

@@ -55,9 +55,9 @@ func (x *execution) read(event *wire.Event) (json.RawMessage, error) {
 		return nil, nil
 	}
 	if event.Type == "check" {
-		// A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
+		// A signal that the run has once left unread must stay so on replay.
 		t := x.checks[event.Schema-1]
-		if err := values.Fit(x.codec, t, event.Value, event.PassedOver || !x.session.hasDiagnostics); err != nil {
+		if err := values.Fit(x.codec, t, event.Value, event.PassedOver); err != nil {
 			return nil, errorf(ErrDecode, "cannot read the value as the type %v: %v", t, err)
 		}
 		return nil, nil

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -63,7 +64,7 @@ func Connect(config ClientConfig) (*Client, error) {
 	}
 	// A redirect would turn a POST into a GET, whose success means nothing.
 	t.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{t, config.Propagator, config.ContextPropagator, faithful(config.Codec)}, nil
+	return &Client{t, config.Propagator, config.ContextPropagator, values.WithoutZones(faithful(config.Codec))}, nil
 }
 
 var sharedConnections = &http.Transport{

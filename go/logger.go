@@ -19,19 +19,11 @@ func (x *execution) logger() *slog.Logger {
 
 // warn reports a diagnostic within a turn. The host logs it once, or holds the run.
 func (x *execution) warn(code, format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); x.session.hasDiagnostics {
-		x.commands = append(x.commands, &wire.DiagnosticCommand{Code: code, Text: text})
-	} else if !x.turn.Replaying || code == "likely-rename" {
-		x.logger().Warn("fusee: "+text+" ["+code+"]", "code", code)
-	}
+	x.commands = append(x.commands, &wire.DiagnosticCommand{Code: code, Text: fmt.Sprintf(format, args...)})
 }
 
 // warnStrictly is like warn, for a mistake that is certain, and so holds the run by default.
 func (x *execution) warnStrictly(code, format string, args ...any) {
-	if !x.session.hasDiagnostics {
-		x.warn(code, format, args...)
-		return
-	}
 	x.commands = append(x.commands, &wire.DiagnosticCommand{Code: code, Text: fmt.Sprintf(format, args...), Strict: true})
 }
 

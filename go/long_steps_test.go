@@ -12,7 +12,6 @@ import (
 
 	"fusee.invalid/fusee"
 	"fusee.invalid/fusee/fuseetest"
-	"fusee.invalid/fusee/internal/host"
 )
 
 // callerOf returns a script that calls a function, either itself or in a pool that the engine serves.
@@ -82,21 +81,6 @@ func TestASimulationCallsNoAtMostOnceAttemptTwice(t *testing.T) {
 		retries += slices.Max(seen) - 1
 	})
 	equal(t, retries > 0, true)
-}
-
-func TestAHostWithoutTheFeaturesForLongStepsHoldsTheRun(t *testing.T) {
-	t.Parallel()
-	config := newConfig()
-	config.Command = []string{"sh", "-c", `"$0" "$@" | sed -u '1s/"at_most_once",//;1s/"outcomes",//'`, host.Command(nil)[0]}
-	engine := open(t, config)
-
-	for text, isOnce := range map[string]bool{"AtMostOnce needs the host": true, "Outcome, which needs the host": false} {
-		t.Run("", func(t *testing.T) {
-			contains(t, heldText(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-				return fusee.StartStep(ctx, "send", echo, "", fusee.StepOptions{AtMostOnce: isOnce}).Outcome()
-			})), text)
-		})
-	}
 }
 
 func TestAStepThatHasSeenDrainingStillCounts(t *testing.T) {

@@ -20,7 +20,7 @@ func codeOfLoss(loss values.Loss) string {
 	return "lossy-value"
 }
 
-// loggedLosses has the texts that the SDK has logged itself, because no host takes diagnostics.
+// loggedLosses has the texts that a client over HTTP has logged.
 type loggedLosses struct {
 	mu    sync.Mutex
 	texts map[string]bool
@@ -44,12 +44,8 @@ func (l *loggedLosses) log(logger *slog.Logger, loss values.Loss) {
 
 // reportLoss reports a loss within a turn. At an error the host discards the turn, so it returns none.
 func (x *execution) reportLoss(loss values.Loss) error {
-	switch {
-	case x.turn.Replaying:
-	case x.session.hasDiagnostics:
+	if !x.turn.Replaying {
 		x.warn(codeOfLoss(loss), "%s", loss.Text)
-	default:
-		x.session.losses.log(x.logger(), loss)
 	}
 	return nil
 }
@@ -73,10 +69,6 @@ func (t *httpTransport) reportLoss(loss values.Loss) error {
 
 // reportLoss reports a loss outside a turn, and refuses the value if the diagnostic is an error.
 func (s *session) reportLoss(loss values.Loss, token int) error {
-	if !s.hasDiagnostics {
-		s.losses.log(s.logger, loss)
-		return nil
-	}
 	s.send(&wire.DiagnosticMessage{Code: codeOfLoss(loss), Text: loss.Text, Token: token})
 	if s.actionOf(codeOfLoss(loss)) == ActionError {
 		return errors.New(loss.Text + " [" + codeOfLoss(loss) + "]")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -285,36 +284,4 @@ func TestAClientOverHTTPWarnsOnce(t *testing.T) {
 	must(Billing.Start(t.Context(), client, "second", fare))
 
 	equal(t, strings.Count(log.String(), lostCents), 1)
-}
-
-func TestAHostThatLacksTheCodeLetsEachLossWarnOnce(t *testing.T) {
-	t.Parallel()
-	for release, commit := range map[string]string{"0.4.0": "dbf1cead", "0.5.0": "dc66346a"} {
-		t.Run(release, func(t *testing.T) {
-			dir := t.TempDir()
-			output(t, exec.Command("sh", "-c", `git -C .. archive "$1" fusee | tar -x -C "$0"`, dir, commit))
-			config, log := newLoggedConfig()
-			config.Command = []string{"env", "PYTHONPATH=" + dir, command().Path}
-			engine := open(t, config)
-			type coupon struct{ Code, by string }
-
-			run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-				for range 2 {
-					must(fusee.Step(ctx, "echo", echo, coupon{"a", "b"}))
-					must(fusee.Signal[any]("any").Wait(ctx, fusee.Forever))
-					must(chargesTheFare(ctx, 0))
-				}
-				return "done", nil
-			})
-			for range 2 {
-				ok(t, fusee.Signal[any]("any").Send(t.Context(), run, approval{}))
-			}
-
-			returns(t, run, "done")
-			ok(t, engine.Close())
-			contains(t, log, lostCents, "coupon.by", "fusee_test.approval within `any`")
-			equal(t, strings.Count(log.String(), "code=lossy-value"), 2)
-			equal(t, strings.Count(log.String(), "code=lost-class"), 1)
-		})
-	}
 }

@@ -7,13 +7,12 @@ import (
 
 // StepOptions are the options of a step. Without any, it has one attempt and no time limit.
 type StepOptions struct {
-	Retry      *Retry
-	Timeout    time.Duration // For each attempt. It ends the function's context with context.DeadlineExceeded.
-	Heartbeat  time.Duration // The longest time between two calls of [Heartbeat].
-	Limits     []Limit       // An attempt begins once it has a permit of each.
-	ReadOnly   bool          // The step has no effect, so it may begin before its call is durable.
-	OnCancel   OnCancel      // By default, a cancelled run stays open until the function has returned.
-	FixedOrder bool          // It has no effect.
+	Retry     *Retry
+	Timeout   time.Duration // For each attempt. It ends the function's context with context.DeadlineExceeded.
+	Heartbeat time.Duration // The longest time between two calls of [Heartbeat].
+	Limits    []Limit       // An attempt begins once it has a permit of each.
+	ReadOnly  bool          // The step has no effect, so it may begin before its call is durable.
+	OnCancel  OnCancel      // By default, a cancelled run stays open until the function has returned.
 
 	Pool        string        // Sends a [RemoteStep] to this pool instead of its own.
 	PoolTimeout time.Duration // How long an attempt may wait for its pool, before [ErrPoolTimeout].
@@ -129,10 +128,9 @@ type ContinueOptions struct {
 
 // CompletionOptions are the options of [AwaitCompletion].
 type CompletionOptions struct {
-	Timeout    time.Duration // After this time, the wait fails with [ErrTimeout].
-	Heartbeat  time.Duration // The longest time between two calls of [Client.Heartbeat].
-	Retry      *Retry        // For the function that hands out the token.
-	FixedOrder bool          // It has no effect.
+	Timeout   time.Duration // After this time, the wait fails with [ErrTimeout].
+	Heartbeat time.Duration // The longest time between two calls of [Client.Heartbeat].
+	Retry     *Retry        // For the function that hands out the token.
 }
 
 // SignalOptions are the options of [Signal.Send].

@@ -2,9 +2,7 @@ package fusee_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"strings"
@@ -34,7 +32,7 @@ func TestTheReleases(t *testing.T) {
 	t.Run("0.6.0", func(t *testing.T) { testRelease(t, "52e3cb36", false) })
 }
 
-// testRelease crosses this SDK with a release. The first release of the SDK held runs, refused
+// testRelease continues the runs that a release has left. The first release of the SDK held runs, refused
 // values and skipped signals that the later ones accept.
 func testRelease(t *testing.T, commit string, isFirst bool) {
 	release, oldHost := unpackRelease(t, commit)
@@ -95,32 +93,5 @@ func testRelease(t *testing.T, commit string, isFirst bool) {
 				contains(t, line, "stale/1", "unread")
 			}
 		}
-	})
-
-	t.Run("its host still serves", func(t *testing.T) {
-		config, log := newLoggedConfig()
-		config.Command = []string{oldHost}
-		engine := open(t, config)
-		if _, err := engine.CountMatching(t.Context(), "", fusee.Search{"customer": "ann"}); isFirst {
-			contains(t, err, "match")
-		} else {
-			ok(t, err)
-		}
-		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-			task(ctx, func() error { return ctx.Sleep("", time.Hour) })
-			nan := func(context.Context, none) (float64, error) { return math.NaN(), nil }
-			if _, err := fusee.Step(ctx, "nan", nan, none{}); !errors.Is(err, fusee.ErrEncode) {
-				return "", err
-			}
-			return must(Approve.Wait(ctx, fusee.Forever)).By, nil
-		})
-		if isFirst {
-			ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "unread, as in that release", "via": "web"}))
-			ok(t, Approve.Send(t.Context(), run, approval{By: "ann"}))
-		} else {
-			ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "ann", "via": "web"}))
-		}
-		returns(t, run, "ann")
-		contains(t, log, "[cancelled-tasks]", "code=cancelled-tasks")
 	})
 }

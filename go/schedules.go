@@ -17,7 +17,8 @@ func (w Workflow[I, O]) Schedule(
 	ctx context.Context, c AnyClient, name string, when []Calendar, input I, options ...ScheduleOptions,
 ) (bool, error) {
 	o := merged(options)
-	data, err := encoded(values.EncodeInput(c.client().inputCodec(o.NamedArguments), input, c.client().inputReport(o.NamedArguments)))
+	codec := values.WithoutZones(c.client().inputCodec(o.NamedArguments))
+	data, err := encoded(values.EncodeInput(codec, input, c.client().inputReport(o.NamedArguments)))
 	body := struct {
 		wire.ScheduleOptions
 		When     any    `json:"when"`

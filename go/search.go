@@ -12,9 +12,6 @@ import (
 // the same value. A time is in UTC. If the attribute has another type than T, the engine holds the run.
 func GetSearch[T string | bool | int | int64 | float64 | time.Time | []string](ctx *Context, name string) (T, bool) {
 	x := ctx.observe()
-	if !x.session.hasOwnSearch {
-		x.refuse("a call of GetSearch, which needs the host of the SDK's release")
-	}
 	var value T
 	data := x.search[name]
 	if data == nil || string(data) == "null" {

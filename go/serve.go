@@ -21,9 +21,6 @@ type ServeConfig struct {
 // each replica of a group, a worker or a client. Serve returns at once, and ctx limits only that call.
 func (e *Engine) Serve(ctx context.Context, config ServeConfig) error {
 	s := e.session
-	if !s.canServe {
-		return errorf(ErrConfig, "this host cannot serve pools; use the host of the SDK's release")
-	}
 	if config.Slots < 0 {
 		return errorf(ErrConfig, "Slots is %d, but must not be negative", config.Slots)
 	}

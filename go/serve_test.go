@@ -13,7 +13,6 @@ import (
 
 	"fusee.invalid/fusee"
 	"fusee.invalid/fusee/fuseetest"
-	"fusee.invalid/fusee/internal/host"
 )
 
 var (
@@ -166,18 +165,6 @@ func TestAClientServesAnEncryptedPoolAndFinishesItsStepBeforeItCloses(t *testing
 
 	returns(t, run, "finished")
 	is(t, client.Serve(t.Context(), servingOf("private:late")), fusee.ErrEngineStopped)
-}
-
-func TestAHostWithoutTheFeatureNeitherServesNorIgnoresAPoolTimeout(t *testing.T) {
-	t.Parallel()
-	config := newConfig()
-	config.Command = []string{"sh", "-c", `"$0" "$@" | sed -u '1s/"serve",//'`, host.Command(nil)[0]}
-	engine := open(t, config)
-
-	contains(t, engine.Serve(t.Context(), servingOf("private:a")), "cannot serve pools")
-	contains(t, heldText(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-		return encodeFilm.Call(ctx, "film", fusee.StepOptions{PoolTimeout: time.Minute})
-	})), "PoolTimeout needs the host")
 }
 
 func TestASimulationRunsTheServedStepsThatHaveNoStub(t *testing.T) {

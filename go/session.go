@@ -53,17 +53,10 @@ type session struct {
 	runs     map[int]*execution
 	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
 
-	opened, done   chan struct{}
-	actions        map[string]string // The setting `diagnostics`. Others may read it after opened.
-	losses         loggedLosses
-	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
-	keepsValues    bool // The host has the feature kept_values.
-	canServe       bool // The host has the feature serve.
-	hasOwnSearch   bool
-	hasAtMostOnce  bool // The host has the feature at_most_once.
-	hasOutcomes    bool // The host has the feature outcomes.
-	hasClosed      bool
-	err            error // Why the host has died. Others may read it after done.
+	opened, done chan struct{}
+	actions      map[string]string // The setting `diagnostics`. Others may read it after opened.
+	hasClosed    bool
+	err          error // Why the host has died. Others may read it after done.
 }
 
 func openSession(
@@ -190,24 +183,9 @@ func (s *session) logOfHost(m *wire.HostMessage) {
 func (s *session) greet(hello *wire.HostMessage) {
 	lacks := func(feature string) bool { return !slices.Contains(hello.Features, feature) }
 	s.open.Protocol, s.open.Clock = wire.Protocol, s.clock()
-	if s.hasDiagnostics = !lacks("diagnostics"); s.hasDiagnostics {
-		s.open.Features = append(s.open.Features, "diagnostics")
-	}
-	if s.keepsValues = !lacks("kept_values"); s.keepsValues {
-		s.open.Features = append(s.open.Features, "kept_values")
-	}
-	if s.canServe = !lacks("serve"); s.canServe {
-		s.open.Features = append(s.open.Features, "serve")
-	}
-	s.hasAtMostOnce, s.hasOutcomes = !lacks("at_most_once"), !lacks("outcomes")
-	s.hasOwnSearch = !lacks("own_search")
-	if !lacks("input_checks") {
-		s.open.Features = append(s.open.Features, "input_checks")
-	}
-	if hello.Protocol != wire.Protocol || slices.ContainsFunc(s.open.Features, lacks) {
-		s.err = errorf(ErrConfig, "the host of Fusee %s has protocol %d with the features %v, but this SDK needs"+
-			" protocol %d with %v; use the host of the SDK's release", hello.Version, hello.Protocol, hello.Features,
-			wire.Protocol, s.open.Features)
+	s.open.Features = append(s.open.Features, "diagnostics", "input_checks", "kept_values", "plain_values", "serve", "zones")
+	if hello.Protocol != wire.Protocol || slices.ContainsFunc(wire.Features, lacks) {
+		s.err = errorf(ErrConfig, "the host of Fusee %s does not fit this SDK; upgrade the host to the SDK's release", hello.Version)
 	} else {
 		s.err = s.host.Send(s.open)
 	}

@@ -64,7 +64,7 @@ func (s Signal[T]) Handle(ctx *Context, handler func(*Context, T) error) {
 // SendTo sends the signal from workflow code to the newest run of an ID.
 func (s Signal[T]) SendTo(ctx *Context, id string, value T) error {
 	x := ctx.act()
-	data, err := encodeCall(x, value, true)
+	data, err := encodeCall(x, x.codec, value, true)
 	if err := cmp.Or(err, checkID(id)); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s Signal[T]) SendTo(ctx *Context, id string, value T) error {
 // SendToChild sends the signal from workflow code to a child, after that has started.
 func (s Signal[T]) SendToChild(ctx *Context, child AnyChild, value T) error {
 	x := ctx.act()
-	data, err := encodeCall(x, value, true)
+	data, err := encodeCall(x, x.codec, value, true)
 	if err != nil {
 		return err
 	}

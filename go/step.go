@@ -55,11 +55,12 @@ func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode,
 		mistake = checkTypes[I, O](x.codec)
 	}
 	x.require(cmp.Or(mistake, toWire(command, options)), "the step", command.Name)
-	if options.AtMostOnce && !x.session.hasAtMostOnce {
-		x.refuse("a call of the step %q whose AtMostOnce needs the host of the SDK's release", command.Name)
+	codec := x.codec
+	if code == nil { // The engine sends plain JSON to a pool.
+		codec = values.WithoutZones(codec)
 	}
 	var err error
-	if command.Input, err = encodeStepInput(x, input); err != nil {
+	if command.Input, err = encodeStepInput(x, codec, input); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
 	}
 	command.Readable = values.HasOrdinaryNumbers(command.Input)
@@ -121,9 +122,6 @@ func (r RemoteStep[I, O]) Start(ctx *Context, input I, options ...StepOptions) *
 	x, chosen := ctx.act(), merged(options)
 	if r.Pool == "" && chosen.Pool == "" {
 		x.refuse("a remote step %q without a pool", r.Name)
-	}
-	if chosen.PoolTimeout != 0 && !x.session.canServe {
-		x.refuse("a call of the step %q whose PoolTimeout needs the host of the SDK's release", r.Name)
 	}
 	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, input, chosen)
 }

@@ -29,8 +29,7 @@ type Attempt struct {
 	Number  int               // From 1. A call that a crash has interrupted does not count.
 	Headers map[string]string // Those of the run.
 
-	// The name of the workflow that has called the step. In a pool, it is empty if that workflow's
-	// engine is of 0.5.0 or earlier.
+	// The name of the workflow that has called the step.
 	Workflow string
 }
 

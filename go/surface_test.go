@@ -109,7 +109,7 @@ func TestTheOptionsAreThoseOfTheEngine(t *testing.T) {
 		public, generated any
 		differences       string // The SDK handles these fields in another way.
 	}{
-		{fusee.StepOptions{}, wire.StepOptions{}, "FixedOrder"},
+		{fusee.StepOptions{}, wire.StepOptions{}, ""},
 		{fusee.Retry{}, wire.Retry{}, ""},
 		{fusee.Limit{}, wire.Limit{}, ""},
 		{fusee.Limit{}, wire.LimitSettings{}, "Name Key Reason"},
@@ -118,7 +118,7 @@ func TestTheOptionsAreThoseOfTheEngine(t *testing.T) {
 		{fusee.WorkflowOptions{}, wire.WorkflowOptions{}, ""},
 		{fusee.StartOptions{}, wire.StartOptions{}, "RequestID WithoutWorker NamedArguments"},
 		{fusee.ChildOptions{}, wire.ChildOptions{}, ""},
-		{fusee.CompletionOptions{}, wire.CompletionOptions{}, "FixedOrder"},
+		{fusee.CompletionOptions{}, wire.CompletionOptions{}, ""},
 		{fusee.ResetOptions{}, wire.ResetOptions{}, ""},
 		{fusee.RetryRunOptions{}, wire.RetryRunOptions{}, ""},
 		{fusee.Calendar{}, wire.Calendar{}, ""},

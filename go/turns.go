@@ -111,9 +111,7 @@ func (s *session) takeEarly(a *attempt, finish *wire.FinishMessage, took time.Du
 		event := wire.Event{Type: "result", ID: strconv.AppendInt(nil, int64(m.ID), 10), Value: finish.Value}
 		answer := s.takeTurn(x, &wire.HostMessage{Now: m.Early + took.Microseconds()}, &event)
 		answer.Early = true
-		if s.keepsValues {
-			omitResult(answer.Commands, finish.Value)
-		}
+		omitResult(answer.Commands, finish.Value)
 		s.answer(answer)
 	}
 	_ = s.host.Queue(finish) // Its value is small.

@@ -90,13 +90,13 @@ func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
 	return data, nil
 }
 
-// encodeCall encodes what workflow code passes to a step, a child or a signal. If release 0.4.0 has
-// refused that value in this run, a replay refuses it again, and a patch marks where that ends.
-func encodeCall[T any](x *execution, value T, isSignal bool) (json.RawMessage, error) {
+// encodeCall encodes what workflow code passes to a step, a child or a signal. If a run of format
+// level 6 has been refused that value, a replay refuses it again, and a patch marks where that ends.
+func encodeCall[T any](x *execution, codec Codec, value T, isSignal bool) (json.RawMessage, error) {
 	if !isSignal && reflect.TypeFor[T]() == reflect.TypeFor[None]() {
 		return nil, nil
 	}
-	data, err := values.Encode(x.codec, value, x.reportLoss)
+	data, err := values.Encode(codec, value, x.reportLoss)
 	if err == nil && !x.acceptsEdits {
 		if refusal := values.FormerRefusal(value, isSignal); refusal != nil && !x.ctx.Patched("fusee-values") {
 			err = refusal
@@ -106,11 +106,11 @@ func encodeCall[T any](x *execution, value T, isSignal bool) (json.RawMessage, e
 }
 
 // encodeStepInput is like encodeCall, but takes errors. An older run may have caught their refusal.
-func encodeStepInput[T any](x *execution, value T) (json.RawMessage, error) {
-	if !x.passesErrors || !values.HasErrors[T](x.codec) {
-		return encodeCall(x, value, false)
+func encodeStepInput[T any](x *execution, codec Codec, value T) (json.RawMessage, error) {
+	if !x.passesErrors || !values.HasErrors[T](codec) {
+		return encodeCall(x, codec, value, false)
 	}
-	return encoded(values.EncodeWithErrors(x.codec, value, x.reportLoss, failureOf))
+	return encoded(values.EncodeWithErrors(codec, value, x.reportLoss, failureOf))
 }
 
 func decode[T any](codec Codec, data json.RawMessage) (T, error) {

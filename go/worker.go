@@ -95,7 +95,7 @@ func Work(ctx context.Context, config WorkerConfig) error {
 		Command: config.Command, HostLog: config.HostLog, Logger: config.Logger, Codec: config.Codec,
 		ContextPropagator: config.ContextPropagator, Propagator: config.Propagator,
 	}
-	s, err := openSession(ctx, shared, &wire.OpenMessage{Work: fields, Features: []string{"plain_values", "work"}}, codes)
+	s, err := openSession(ctx, shared, &wire.OpenMessage{Work: fields, Features: []string{"work"}}, codes)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil

@@ -101,7 +101,7 @@ func (w Workflow[I, O]) Child(ctx *Context, id string, input I, options ...Child
 // StartChild is like [Workflow.Child], but does not wait.
 func (w Workflow[I, O]) StartChild(ctx *Context, id string, input I, options ...ChildOptions) *Child[O] {
 	x := ctx.act()
-	data, err := encodeCall(x, input, false)
+	data, err := encodeCall(x, x.codec, input, false)
 	command := &wire.ChildCommand{Workflow: string(w), WorkflowID: id, Input: data, Options: &wire.ChildFields{}}
 	x.require(cmp.Or(checkTypes[I, O](x.codec), toWire(command.Options, merged(options))), "the child", id)
 	if err := cmp.Or(err, checkID(id)); err != nil {

@@ -124,6 +124,8 @@ class Model:
     """Everything that an emitter writes. Each part has all definitions that it names."""
 
     protocol: int
+    features: list[str]
+    """Those that the host of this release offers."""
     messages: tuple[Definition, ...]
     """The host protocol, from the unions `HostMessage` and `ProgramMessage` down."""
     options: tuple[Definition, ...]

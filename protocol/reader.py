@@ -81,6 +81,7 @@ def read_model(host: Schema, api: Schema, errors: Schema) -> Model:
     of_host, of_api = host["$defs"], api["components"]["schemas"]
     return Model(
         protocol=host["x-protocol"],
+        features=host["x-features"],
         messages=_Reader(of_host, _MESSAGES).read(),
         options=_Reader(of_host, _HOST_OPTIONS).read() + _Reader(of_api, _API_OPTIONS).read(),
         reports=_Reader(of_api, _REPORTS).read(),

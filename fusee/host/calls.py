@@ -16,6 +16,7 @@ from fusee.client.actor import HOSTED_PROGRAM
 from fusee.host.messages.incoming import AwaitResult, Call, Read, Start
 from fusee.host.messages.outgoing import Chunk, Reply
 from fusee.host.run_calls import await_result, read_entries, start_run
+from fusee.host.zones import ZoneTarget
 from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api, with_field_names
@@ -67,8 +68,8 @@ class Calls:
         self._codecs = codecs
         self._until_open = until_open
         self._is_drained = is_drained
-        self._target = target
-        self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
+        self._target: WebTarget = ZoneTarget(target) if codecs.has_zones else target
+        self._api = create_api(self._target, cast("AccessPolicy", _OwnProgram()))
         self.open: dict[int, asyncio.Task[None]] = {}
 
     def start(self, call: Call | Start | AwaitResult | Read) -> None:

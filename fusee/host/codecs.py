@@ -16,6 +16,7 @@ from msgspec import Raw
 
 from fusee.api.plain_values import TAG_KEYS, without_tags
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
+from fusee.host import zones
 from fusee.record.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
 from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.record.codec.tags import ANY
@@ -23,6 +24,8 @@ from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.streams import Stream
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from fusee.record.codec.plan import JsonSource
 
 NULL = Raw(b"null")
@@ -77,12 +80,12 @@ def _is_surely_readable(data: bytes) -> bool:
 class RawCodec(Codec):
     """Converts between a payload and a value of the program's. It takes only checked values."""
 
-    __slots__ = ("_is_plain", "_limit", "has_schema")
+    __slots__ = ("_has_zones", "_is_plain", "_limit", "has_schema")
 
-    def __init__(self, where: str, limit: int, *, is_plain: bool) -> None:
-        """With `is_plain`, the program neither reads nor writes tags."""
+    def __init__(self, where: str, limit: int, *, is_plain: bool, has_zones: bool) -> None:
+        """With `is_plain`, the program has no tags, except that of `zones` with `has_zones`."""
         super().__init__(Any, ANY, where, limit)
-        self._is_plain, self._limit = is_plain, limit
+        self._is_plain, self._has_zones, self._limit = is_plain, has_zones, limit
         self.encode, self.roundtrip = self._encode, self._roundtrip
         self.decode = self.decode_stored = self._decode
         self.snapshot = self._snapshot
@@ -103,12 +106,18 @@ class RawCodec(Codec):
         """See `Codec.decode_from`. No source has further checks."""
         return self._decode(data)
 
+    def plain(self, data: bytes) -> bytes:
+        """Return JSON that has payloads in it, as a program with `plain_values` gets it."""
+        if self._has_zones:
+            data = zones.for_program(data)
+        return without_tags(data) if self.has_tag_key(data) else data
+
     def _decode(self, payload: bytes | memoryview) -> Raw:
         data = payload if type(payload) is bytes else bytes(payload)
         if _DOLLAR not in data or not self.has_tag_key(data):
             return Raw(data) if data else NULL
         if self._is_plain:
-            return Raw(without_tags(data))
+            return Raw(self.plain(data))
         return Raw(_ANY.encode(_ANY.decode(data)) or b"null")
 
     def _encode(self, value: Any) -> bytes:
@@ -119,6 +128,8 @@ class RawCodec(Codec):
             data = self._rewritten(data)
         elif _RETURN in data or (_SPACE in data and _SPACED.search(data, 0, _SAMPLE_BYTES)):
             data = msgspec.json.format(data, indent=-1)
+        if self._has_zones and _DOLLAR in data:
+            data = zones.for_storage(data)
         if len(data) > self._limit:
             raise too_large(len(data), self._limit, self.where)
         return b"" if data == b"null" else data
@@ -153,9 +164,11 @@ class RawCodec(Codec):
 class Codecs:
     """The codecs of one program, and the signals, queries, updates and streams that use them."""
 
-    def __init__(self, *, is_plain: bool) -> None:
+    def __init__(self, *, is_plain: bool, has_zones: bool = False) -> None:
         self.is_plain = is_plain
         """Whether the program has chosen the feature `plain_values`."""
+        self.has_zones = is_plain and has_zones
+        """Whether it has also chosen `zones`."""
         self.value = self.codec("the value")
         self.details = self.codec("the details of a heartbeat", HEARTBEAT_DETAILS_BYTES_MAX)
         self.item = self.codec("an item of a stream", ITEM_BYTES_MAX)
@@ -164,9 +177,14 @@ class Codecs:
         self.update = lru_cache(_NAMES_MAX)(self._update)
         self.stream = lru_cache(_NAMES_MAX)(self._stream)
 
+    @classmethod
+    def of(cls, features: Collection[str]) -> Codecs:
+        """Return the codecs for the features that a program has chosen."""
+        return cls(is_plain="plain_values" in features, has_zones="zones" in features)
+
     def codec(self, where: str, limit: int = PAYLOAD_BYTES_MAX) -> RawCodec:
         """Return a new codec. `where` names its value in errors."""
-        return RawCodec(where, limit, is_plain=self.is_plain)
+        return RawCodec(where, limit, is_plain=self.is_plain, has_zones=self.has_zones)
 
     def checked(self, value: Raw) -> Raw:
         """Return a value that the program has sent, or raise `DecodeError` or `EncodeError`.
@@ -183,7 +201,7 @@ class Codecs:
 
     def report(self, data: bytes) -> bytes:
         """Return JSON that has payloads in it, as the program gets it."""
-        return without_tags(data) if self.is_plain and self.value.has_tag_key(data) else data
+        return self.value.plain(data) if self.is_plain else data
 
     def _signal(self, name: str) -> Signal[Any]:
         signal = Signal[Any](name)

@@ -95,9 +95,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
             _simulate(pipe, opening)
         process_config = load_process_config(opening.settings)
         begin_diagnostics(pipe, opening, process_config)
-        attempts = Attempts(
-            pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
-        )
+        attempts = Attempts(pipe, opening.clock, Codecs.of(opening.features))
         last: outgoing.AnyMessage = outgoing.Closed()
         if opening.work is not None:
             from fusee.host.step_worker import HostedStepWorker  # An engine needs none of it.

@@ -58,8 +58,13 @@ _ONLY_IN_PYTHON = {"ForkedEngine", "IllegalInWorkflow", "StepFailed"}
 def emit(model: Model) -> dict[str, str]:
     """Return the text of each file, by its path below go/."""
     protocol = f"// Protocol is the version of the protocol.\nconst Protocol = {model.protocol}"
+    names = "".join(f"\t{json.dumps(name)},\n" for name in model.features)
+    features = (
+        f"// Features are those of the host of this release.\nvar Features = []string{{\n{names}}}"
+    )
+    messages = [protocol, features, *_messages(model.messages)]
     return {
-        "internal/wire/messages_gen.go": _file("wire", [protocol, *_messages(model.messages)]),
+        "internal/wire/messages_gen.go": _file("wire", messages),
         "internal/wire/options_gen.go": _file("wire", _options(model.options)),
         "report/report_gen.go": _file("report", _reports(model.reports)),
         "choices_gen.go": _file("fusee", _choices(model.options)),

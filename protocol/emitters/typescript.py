@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 import textwrap
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, assert_never
 
 from protocol.model import Alias, Choice, ListOf, MapOf, Named, Record, Scalar, TupleOf, Union
@@ -26,39 +26,6 @@ _HEADER = (
 )
 _RENAMED = {"Error": "Failure"}
 """The definitions whose names would hide one of JavaScript's."""
-_REQUIRED = {
-    "RunSummary": (
-        "id ordinal workflow version status state held startedAt closedAt error attributes step"
-        " attempt errorType"
-    ),
-    "RunInfo": (
-        "id ordinal workflow version status state held startedAt closedAt error heldText"
-        " cancelRequested paused pending unreadSignals memo search statusText parent children"
-        " patches queue continuedAs closeReason"
-    ),
-    "RunTree": "branches isCut",
-    "PendingOperation": "position kind name attempt nextAt lastError details pool",
-    "JournalEntry": "position kind name input outcome status at attempts errors",
-    "ResetResult": "ordinal position repeated repeatedCount",
-    "ScheduleSummary": (
-        "name workflow when overlap isPaused nextAt running waiting started failedStarts lastStatus"
-    ),
-    "ScheduleInfo": (
-        "name workflow when overlap isPaused nextAt running waiting started failedStarts"
-        " lastStatus input upcoming runningIds recentIds startError"
-    ),
-    "QueueInfo": (
-        "name concurrency concurrencyPerKey rate maxWaiting isPaused waiting running admitted"
-    ),
-    "LimitInfo": "name kind size inUse waiting granted",
-    "ChildInfo": "id ordinal",
-    "Branch": "depth id ordinal run",
-    "RepeatedOperation": "position what state keepsKey",
-}
-"""The fields that each report had in its first release.
-
-Later fields are optional, because an application's mock lacks them, and so may an older engine.
-"""
 _SCALARS = {
     Scalar.NULL: "null",
     Scalar.BOOLEAN: "boolean",
@@ -105,6 +72,7 @@ def _messages(model: Model) -> list[str]:
     return [
         'import type { Json } from "../values.js";',
         f"export const PROTOCOL = {model.protocol};",
+        _constant("HOST_FEATURES", "Those of the host of this release.", model.features),
         *(_definition(one, _MESSAGES) for one in model.messages),
     ]
 
@@ -127,17 +95,9 @@ def _reports(model: Model) -> list[str]:
     maps = {f.name for f in fields if any(isinstance(one, MapOf) for one in _members_of(f.type))}
     description = "The fields whose keys are the application's, by their names on the wire."
     return [
-        *(_definition(_with_optional_additions(one), _REPORTS) for one in model.reports),
+        *(_definition(one, _REPORTS) for one in model.reports),
         _constant("DICTIONARY_FIELDS", description, sorted(maps)),
     ]
-
-
-def _with_optional_additions(report: Definition) -> Definition:
-    if not isinstance(report, Record) or report.name not in _REQUIRED:
-        return report
-    required = _REQUIRED[report.name].split()
-    fields = (replace(f, is_optional=_camel_cased(f.name) not in required) for f in report.fields)
-    return replace(report, fields=tuple(fields))
 
 
 def _errors(model: Model) -> list[str]:

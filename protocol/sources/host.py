@@ -32,8 +32,6 @@ _TERMS: dict[str, tuple[Any, str]] = {
     "Time": (terms.Time, "Whole microseconds since 1970."),
     "Effect": (terms.Effect, "What a schema of the program has done with a value."),
 }
-_ADDED_LATER = {("BeginEvent", "format_level"), ("ReplayedMessage", "changed_inputs")}
-"""The fields that this host always sends, but that an older host of the same protocol lacks."""
 _REQUIRED = {("Error", "type"), ("Error", "message")}
 """The fields that both sides must send, although the host has a default for them."""
 _SCALARS: dict[type, str] = {
@@ -60,6 +58,7 @@ def host_schema() -> Schema:
         "title": "The host protocol of Fusee",
         "description": "docs/contribute/host-protocol.md says when each side sends each message.",
         "x-protocol": terms.PROTOCOL,
+        "x-features": list(terms.FEATURES),
         "anyOf": [_reference("HostMessage"), _reference("ProgramMessage")],
         "$defs": _Definitions().schemas,
     }
@@ -147,7 +146,7 @@ class _Definitions:
         for field in struct.fields:
             properties[field.encode_name] = self._property_of(field, struct.cls)
             key = name, field.name
-            if key in _REQUIRED or (field.required and key not in _ADDED_LATER):
+            if key in _REQUIRED or field.required:
                 required.append(field.encode_name)
         return name
 

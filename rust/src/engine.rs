@@ -90,7 +90,7 @@ impl<S> Config<S> {
     where
         S: Send + Sync + 'static,
     {
-        let features = vec!["batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"];
+        let features = vec!["batches", "busy_poll", "loaded_max", "read", "run_calls"];
         // The digest of the executable is the default build.
         let program = std::env::current_exe().ok().and_then(|path| Some(vec![path.to_str()?.to_owned()]));
         Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }

@@ -16,14 +16,11 @@ pub(crate) trait Reporter {
 /// Reports a loss outside a turn. With the token of an attempt, an error also holds that attempt's run.
 pub(crate) fn report_to(session: Option<&Session>, token: Option<u64>, text: &str) -> Result<(), Failure> {
     match session {
-        Some(session) if session.has_diagnostics() => {
-            session.host.send(&outgoing::diagnostic_message(LOSSY_VALUE, text).token(token))
-        }
-        Some(session) if is_new(text) => session.warn(LOSSY_VALUE, text),
+        Some(session) => session.host.send(&outgoing::diagnostic_message(LOSSY_VALUE, text).token(token)),
         None if is_new(text) => {
             log(log::Level::Warn, Some(LOSSY_VALUE), format_args!("{text} [{LOSSY_VALUE}]"))
         }
-        _ => {}
+        None => {}
     }
     if session.and_then(|session| session.action(LOSSY_VALUE)) == Some("error") {
         return Err(Failure::new(kind::ENCODE, format!("{text} [{LOSSY_VALUE}]")).non_retryable());

@@ -104,9 +104,6 @@ fn refusal(text: impl Into<String>) -> Failure {
 }
 
 pub(crate) async fn serve<S: 'static>(session: &Session, serving: Serving<S>) -> Result<(), Failure> {
-    if !session.can_serve() {
-        return Err(refusal("this host cannot serve pools; use the host of the SDK's release"));
-    }
     if !session.setup.state.is::<S>() {
         let state = type_name::<S>();
         return Err(refusal(format!("the served steps take the state `{state}`, which is not the engine's")));

@@ -129,8 +129,7 @@ impl<S> Step<S> {
         &self.attempt.message.name
     }
 
-    /// Returns the name of the calling workflow. In a pool, it is empty if that workflow's engine is of 0.5.0
-    /// or earlier.
+    /// Returns the name of the calling workflow.
     pub fn workflow(&self) -> &str {
         &self.attempt.message.workflow
     }

@@ -50,7 +50,7 @@ impl<S> StepWorker<S> {
     where
         S: Send + Sync + 'static,
     {
-        let setup = Setup::new(Arc::new(state), vec!["plain_values", "work"]);
+        let setup = Setup::new(Arc::new(state), vec!["work"]);
         Self { setup, steps: Vec::new(), drain: None, state: PhantomData }
             .option("urls", Field::List(Vec::new()))
     }

@@ -124,15 +124,6 @@ def test_the_runs_of_a_release_go_on(upgrade, tmp_path, commit):
 
 
 @pytest.mark.timeout(600)
-def test_the_host_of_a_release_still_serves(upgrade, commit):
-    done = upgrade("use", ":memory:", is_host_old=True)
-    # The first release skips a signal with an unknown key.
-    approver = "ann" if commit == FIVE_LANGUAGES_RELEASE else "newer"
-    assert done.stdout == f"new a, new b, {approver}\n"
-    assert "further work is lost [unfinished-tasks]" in done.stderr
-
-
-@pytest.mark.timeout(600)
 def test_a_program_that_aborts_at_a_panic_gets_a_diagnostic(tmp_path):
     """Cargo would rebuild every dependency for this profile, so rustc builds only the SDK."""
     build = ["cargo", "build", "-q", "--locked", "--example", "conformance", *FEATURES]

@@ -1,4 +1,4 @@
-//! Crosses the SDKs and the hosts of a release and of this checkout. `slow_checks.py` builds it.
+//! Leaves runs with a release, and continues them with this checkout. `slow_checks.py` builds it.
 
 use serde_json::json;
 use std::process::Command;
@@ -24,9 +24,6 @@ macro_rules! config {
             if payees.is_empty() {
                 ctx.wait_for($sdk::Signal::<()>::new("go")).await?;
                 approve().timeout(Duration::from_millis(1)).await?;
-            }
-            if ctx.info().id == "careless" {
-                ctx.spawn(ctx.sleep("", Duration::from_hours(1))).detach();
             }
             ctx.set_status("waiting");
             paid += &approve().await?.by;
@@ -67,23 +64,11 @@ async fn continue_runs(dir: &str, host: &str) -> new::Result<()> {
     Ok(engine.close().await?)
 }
 
-async fn use_host(dir: &str, host: &str) -> new::Result<()> {
-    let engine = new::Engine::open(config!(new, dir, host)).await?;
-    let run = engine.start(SCRIPT, "careless", &vec!['a', 'b']).await?;
-    assert_eq!(run.describe().await?.id, "careless"); // An older host's report lacks the later fields.
-    run.signal(APPROVE, &json!({"by": "newer", "via": "web"})).await?;
-    // A host that has read the first signal may have ended the run, and then refuses this one.
-    run.signal(APPROVE, &json!({"by": "ann"})).await.ok();
-    println!("{}", run.result().await?);
-    Ok(engine.close().await?)
-}
-
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let [_, action, dir, host] = Vec::from_iter(std::env::args()).try_into().unwrap();
     match &*action {
         "leave" => leave_runs(&dir, &host).await.unwrap(),
-        "continue" => continue_runs(&dir, &host).await.unwrap(),
-        _ => use_host(&dir, &host).await.unwrap(),
+        _ => continue_runs(&dir, &host).await.unwrap(),
     }
 }

@@ -1,7 +1,7 @@
 /**
  * The values that the SDK stores as if they had a converter. Their names begin with `$`.
  *
- * Another language therefore gets their plain form, and an earlier release holds the run.
+ * Another language therefore gets their plain form.
  */
 
 const TYPED_ARRAYS = [

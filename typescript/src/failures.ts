@@ -29,10 +29,8 @@ export interface Failure {
 export interface FailureInfo {
   type: string;
   message: string;
-  /** Fusee 0.3.0 has these two only in `notes`. */
   stack?: string | null;
   data?: Json;
-  notes?: string[];
   cause?: FailureInfo | null;
 }
 
@@ -299,14 +297,12 @@ function baseOf(type: string): ErrorClass {
   return base ? (standardClass(base) ?? baseOf(base)) : FuseeError;
 }
 
-function failureOfInfo({ type, message, stack, data, notes = [], cause }: FailureInfo): Failure {
-  const note = (prefix: string) =>
-    notes.find((one) => one.startsWith(prefix))?.slice(prefix.length);
+function failureOfInfo({ type, message, stack, data, cause }: FailureInfo): Failure {
   return {
     type,
     message,
-    stack: stack ?? note("Stack: "),
-    data: data ?? dataOf(note("Data: ")),
+    stack: stack ?? undefined,
+    data: data ?? undefined,
     cause: cause ? failureOfInfo(cause) : undefined,
   };
 }

@@ -75,6 +75,6 @@ export async function replay(
   const session = new Session(options, options.workflows, { replay: dir, settings, features });
   const report = (await session.ready.promise) as Replayed;
   await session.stopped.promise;
-  const { same, different, without_code: withoutCode, changed_inputs: changedInputs = {} } = report;
+  const { same, different, without_code: withoutCode, changed_inputs: changedInputs } = report;
   return { same, different, withoutCode, changedInputs };
 }

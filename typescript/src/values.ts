@@ -95,7 +95,7 @@ export function encodedSize(): number {
   return characters;
 }
 
-/** Calls a function in which `encode` refuses what release 0.4.0 refuses, in the same words. */
+/** Calls a function in which `encode` refuses what it refused at format level 6, in the same words. */
 export function withFormerRules<T>(code: () => T): T {
   isFormer = true;
   try {

@@ -14,7 +14,7 @@ import {
   workflow,
 } from "fusee";
 import { simulate } from "fusee/testing";
-import { FUSEE, freePort, temporaryDirectory, until } from "./support.js";
+import { freePort, temporaryDirectory, until } from "./support.js";
 import { watch } from "./thread-steps.js";
 
 const go = signal("go");
@@ -75,22 +75,6 @@ test("a simulation calls no attempt with atMostOnce twice", async () => {
     retries += Math.max(...attempts) - 1;
   });
   assert.ok(retries > 0);
-});
-
-test("a host without the features holds the run", async () => {
-  const command = ["sh", "-c", `"$0" "$@" | sed -u '1s/"at_most_once",//;1s/"outcomes",//'`, FUSEE];
-  const mail = workflow("mail", (ctx, atMostOnce: boolean) =>
-    ctx.outcome(ctx.step("send", () => 1, { atMostOnce })),
-  );
-  await using engine = await Engine.open({ dir: ":memory:", workflows: [mail], command });
-  for (const [atMostOnce, call] of [
-    [true, "atMostOnce"],
-    [false, "ctx.outcome"],
-  ] as const) {
-    const run = await engine.start(mail, call, atMostOnce);
-    const heldText = await until(async () => (await run.describe()).heldText);
-    assert.ok(heldText.includes(`${call}, which needs the host`), heldText);
-  }
 });
 
 for (const place of ["the loop", "a thread", "a served pool", "a step worker"]) {

@@ -1,7 +1,6 @@
 /** The diagnostic `lossy-value`, for a value whose stored copy lacks a part or its class. */
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { type TestContext, test } from "node:test";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
@@ -22,16 +21,7 @@ import {
   workflow,
 } from "fusee";
 import { simulate } from "fusee/testing";
-import {
-  all,
-  FUSEE,
-  freePort,
-  pending,
-  ROOT,
-  temporaryDirectory,
-  until,
-  userToken,
-} from "./support.js";
+import { all, freePort, pending, temporaryDirectory, until, userToken } from "./support.js";
 import { act } from "./thread-steps.js";
 
 class Basket extends Array<number> {
@@ -268,28 +258,5 @@ test("a step worker refuses the value, unless its variable says otherwise", asyn
   } finally {
     delete process.env.FUSEE_DIAGNOSTICS;
     await worker.close();
-  }
-});
-
-test("the hosts of 0.4.0 and 0.5.0, which lack the code, let each loss warn once", async (t) => {
-  const lines = watchConsole(t);
-  for (const commit of ["dbf1cead", "dc66346a"]) {
-    const dir = temporaryDirectory(t);
-    execFileSync("sh", ["-c", 'git archive "$0" fusee | tar -x -C "$1"', commit, dir], {
-      cwd: ROOT,
-    });
-    const named = step(commit, (_: unknown) => basket);
-    const flow = workflow("flow", (ctx) => ctx.step(named, basket));
-    const engine = await open(t, {
-      workflows: [flow],
-      command: ["env", `PYTHONPATH=${dir}`, FUSEE],
-    });
-
-    for (const id of ["a", "b"]) assert.deepEqual(await engine.run(flow, id), [990]);
-
-    await engine.close();
-    // The host of 0.4.0 writes the line about the input to standard error itself.
-    const count = lines().filter((line) => line.includes(commit)).length;
-    assert.equal(count, commit === "dbf1cead" ? 1 : 2);
   }
 });

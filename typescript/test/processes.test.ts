@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
@@ -20,7 +20,7 @@ import {
   workflow,
 } from "fusee";
 import { replay } from "fusee/testing";
-import { FUSEE, Program, pending, temporaryDirectory, until } from "./support.js";
+import { FUSEE, Program, pending, ROOT, temporaryDirectory, until } from "./support.js";
 
 const execute = promisify(execFile);
 const shop = (t: TestContext, dir: string, mode: string) =>
@@ -190,19 +190,24 @@ test("a missing host gives the install command, and another protocol names both 
   });
   const newer =
     'console.log(JSON.stringify({ type: "hello", protocol: 2, version: "9" })); process.stdin.resume()';
-  await assert.rejects(open([process.execPath, "-e", newer]), /version 1 .* version 2/);
+  await assert.rejects(open([process.execPath, "-e", newer]), /Fusee 9 does not fit/);
+  const older = ["sh", "-c", `"$0" "$@" | sed -u '1s/,"zones"//'`, FUSEE];
+  await assert.rejects(open(older), { name: "ConfigError", message: /upgrade the host/ });
   await assert.rejects(
     open([process.execPath, "-e", 'console.error("no luck"); process.exitCode = 3']),
     /code 3.*\nno luck/,
   );
 });
 
+const SCHEMA = JSON.parse(readFileSync(new URL("protocol/host.schema.json", ROOT), "utf8"));
+const HELLO = JSON.stringify({ type: "hello", protocol: 1, features: SCHEMA["x-features"] });
+
 test("an attempt that has waited past the engine's right to act does not begin", async () => {
   // A real host cannot be made to send such an attempt at will, so a script plays the host.
   const host = `
     const send = (message) => console.log(JSON.stringify(message));
     const event = { type: "begin", id: "a", ordinal: 1, workflow: "late", version: "1" };
-    send({ type: "hello", protocol: 1 });
+    send(${HELLO});
     require("node:readline").createInterface(process.stdin).on("line", (line) => {
       const { type } = JSON.parse(line);
       if (type === "open") send({ type: "turn", run: 1, now: 0, event });
@@ -224,7 +229,7 @@ function recoveringHost(rest: object[]): string[] {
     const event = { type: "begin", id: "a", ordinal: 1, workflow: "recovered", version: "1" };
     const attempt = { type: "attempt", token: 1, run: 1, id: 1, input: null };
     const rest = ${JSON.stringify(rest)};
-    send({ type: "hello", protocol: 1 });
+    send(${HELLO});
     require("node:readline").createInterface(process.stdin).on("line", (line) => {
       const { type } = JSON.parse(line);
       if (type === "open") send({ type: "turn", run: 1, now: 0, event });

@@ -192,15 +192,6 @@ test("a client serves an encrypted pool, and finishes its step before it closes"
   await assert.rejects(client.serve({ pools: ["late"], steps: [slow] }), { name: "EngineStopped" });
 });
 
-test("a host without the feature refuses to serve, and holds a run with a pool timeout", async () => {
-  const command = ["sh", "-c", `"$0" "$@" | sed -u '1s/"serve",//'`, FUSEE];
-  await using engine = await Engine.open({ dir: ":memory:", workflows: [calling], command });
-  await assert.rejects(serveMachine(engine, "private:a"), /cannot serve pools/);
-  const run = await engine.start(calling, "a", { name: "encode", poolTimeout: "1m" });
-  const heldText = await until(async () => (await run.describe()).heldText);
-  assert.match(heldText, /poolTimeout, which needs the host/);
-});
-
 test("a TestEngine waits for a served step, and for a pool timeout", async () => {
   await using engine = await TestEngine.open({ workflows: [calling] });
   await engine.serve({ pools: ["shared"], steps: [step("slow", () => sleep(300, "finished"))] });

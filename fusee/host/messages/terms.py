@@ -29,6 +29,7 @@ FEATURES = (
     "serve",
     "simulation",
     "work",
+    "zones",
 )
 """The additions to this version that the host offers in `hello`."""
 NO_VALUE = Raw()

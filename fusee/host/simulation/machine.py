@@ -71,7 +71,7 @@ class Machine:
     ) -> None:
         self._pipe, seed = pipe, fields.seed
         faults = Faults(**msgspec.structs.asdict(fields.faults))
-        proxies = Proxies(pipe, Codecs(is_plain="plain_values" in opening.features))
+        proxies = Proxies(pipe, Codecs.of(opening.features))
         self.proxies = proxies
         self._runs, self._workflows = define(pipe, proxies, opening)
         self._runs.numbers, self._runs.on_load = pipe.run_numbers, self._on_load

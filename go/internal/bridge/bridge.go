@@ -13,7 +13,6 @@ import (
 const StatusName = "grpc.Status"
 
 // StatusOf returns that error for one that has a status, and else nil. The module fuseeproto sets it.
-// A program may have an older version of that module, so both names must stay.
 var StatusOf = func(error) error { return nil }
 
 // StepCode is the untyped form of a step's function.

@@ -12,6 +12,7 @@ import (
 	"math/big"
 	"reflect"
 	"strconv"
+	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -61,16 +62,31 @@ func encode(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
 		return json.RawMessage("null"), nil
 	}
 	if isCustom(c) {
-		return encodeCustom(c, v, report)
+		data, err := encodeCustom(c, v, report)
+		if err == nil && verdictOf(v.Type()).hasTime {
+			return withZoneTags(c, v, data, report)
+		}
+		return data, err
 	}
 	if err := Check(c, v.Type()); err != nil {
 		return nil, err
 	}
 	var found inspection
 	data, err := found.write(c, v)
+	if err == nil {
+		err = found.verify(c, v, data, report)
+	}
+	if err == nil && found.mayHaveZone {
+		return withZoneTags(c, v, data, report)
+	}
+	return data, err
+}
+
+// verify reads a value back if the inspection has left a doubt.
+func (found *inspection) verify(c Codec, v reflect.Value, data []byte, report Report) error {
 	mayLose := found.mayLose && report != nil
-	if err != nil || found.doubtful == nil && !mayLose {
-		return data, err
+	if found.doubtful == nil && !mayLose {
+		return nil
 	}
 	restored, err := readBack(v.Type(), data, Unmarshal)
 	switch {
@@ -79,7 +95,7 @@ func encode(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
 	case found.doubtful == nil: // The search for a loss refuses no other value.
 		err = nil
 	}
-	return data, err
+	return err
 }
 
 func readBack(t reflect.Type, data []byte, unmarshal func([]byte, any) error) (reflect.Value, error) {
@@ -99,6 +115,8 @@ type inspection struct {
 	mayLose   bool         // A part has a dropped field, or a type that `any` does not keep.
 	hasNil    bool         // A slice or a map is nil.
 	needsScan bool         // The value is deep, or a part of it writes its own JSON.
+
+	mayHaveZone bool // A time is not in UTC, or is within a type that writes itself.
 }
 
 // write returns the JSON of an addressable value under the default or the standard codec.
@@ -126,6 +144,14 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 	if s.isOneWay || s.inexact != nil || lacksAddress {
 		found.doubtful = v.Type()
 		found.mayLose = found.mayLose || s.dropped != nil
+	}
+	if s.writesItself && !found.mayHaveZone {
+		if v.Type() == timeType && v.CanInterface() {
+			at, _ := reflect.TypeAssert[time.Time](v)
+			found.mayHaveZone = at.Location() != time.UTC
+		} else {
+			found.mayHaveZone = verdictOf(v.Type()).hasTime
+		}
 	}
 	if found.isInAny && s.isNamed {
 		found.mayLose = true

@@ -10,8 +10,11 @@ import (
 
 // Faithful wraps a codec, which may be nil, so that values come back as encoding/json restores them:
 // a nil slice or map stays nil, and a number within `any` is a float64. A number that a float64
-// would round stays a [json.Number].
-type Faithful struct{ Codec }
+// would round stays a [json.Number]. A time also keeps its location.
+type Faithful struct {
+	Codec
+	lacksZones bool // See [WithoutZones].
+}
 
 // Unwrapped returns a codec without [Faithful]. The default one then writes what other languages take.
 func Unwrapped(c Codec) Codec {

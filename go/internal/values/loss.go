@@ -18,7 +18,7 @@ const lossesMax = 8
 // A Loss is a difference between a value and its stored copy. Its text has no part of the value.
 type Loss struct {
 	Text   string
-	IsType bool // A part within `any` comes back as plain JSON. Otherwise a field is gone.
+	IsType bool // The copy has the data, in a plainer form. Otherwise data is gone.
 }
 
 // A Report takes each loss of a value. Its error refuses the value. With nil, nothing is compared.

@@ -21,6 +21,7 @@ type shape struct {
 	isNamed      bool // A package defines the type and encoding/json writes it, so `any` does not keep it.
 	isLenient    bool // The struct has the tag that exempts it and its parts from checkFit.
 	fields       []field
+	declared     []field // Like fields, but also for an opaque type, whose methods often keep their keys.
 	errorFields  []field // The struct's own fields of the type error.
 	dropped      []droppedField
 	isHidden     bool // The struct has data, and all of it is in unexported fields.
@@ -79,6 +80,7 @@ func shapeOf(t reflect.Type) *shape {
 		s.addFields(t, nil, nil)
 		s.isHidden = s.isHidden && len(s.fields) == 0
 		s.dropShadowed(t)
+		s.declared = s.fields
 		if reads || writes { // Its methods decide which fields count.
 			s.dropped = nil
 		}
@@ -216,6 +218,8 @@ type verdict struct {
 	unusable, inexact error // As in a shape.
 	hasArray          bool  // encoding/json reads a part as a list of a fixed length.
 	mayLose           bool  // A part has a dropped field, or is an interface.
+	hasTime           bool  // A part is a time, also in a type that writes itself.
+	mayHaveTime       bool  // A part is a time or an interface.
 }
 
 func verdictOf(t reflect.Type) *verdict {
@@ -227,6 +231,8 @@ func verdictOf(t reflect.Type) *verdict {
 			v.unusable = shapeOf(item).inexact
 		}
 		v.add(t, map[reflect.Type]bool{})
+		hasTime, hasInterface := timesIn(t, map[reflect.Type]bool{})
+		v.hasTime, v.mayHaveTime = hasTime, hasTime || hasInterface
 		known = v
 		verdicts.Store(t, v)
 	}

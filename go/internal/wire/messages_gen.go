@@ -9,6 +9,28 @@ import (
 // Protocol is the version of the protocol.
 const Protocol = 1
 
+// Features are those of the host of this release.
+var Features = []string{
+	"at_most_once",
+	"batches",
+	"busy_poll",
+	"diagnostics",
+	"input_checks",
+	"kept_values",
+	"loaded_max",
+	"log_copies",
+	"open_only",
+	"outcomes",
+	"own_search",
+	"plain_values",
+	"read",
+	"run_calls",
+	"serve",
+	"simulation",
+	"work",
+	"zones",
+}
+
 // One line from the host.
 type HostMessage struct {
 	Type           string            `json:"type,omitzero"`

@@ -4,6 +4,28 @@ use crate::fields::{Field, Fields};
 
 pub const PROTOCOL: u64 = 1;
 
+/// Those of the host of this release.
+pub const FEATURES: &[&str] = &[
+    "at_most_once",
+    "batches",
+    "busy_poll",
+    "diagnostics",
+    "input_checks",
+    "kept_values",
+    "loaded_max",
+    "log_copies",
+    "open_only",
+    "outcomes",
+    "own_search",
+    "plain_values",
+    "read",
+    "run_calls",
+    "serve",
+    "simulation",
+    "work",
+    "zones",
+];
+
 /// The program's first message.
 pub fn open_message(protocol: impl Into<Field>, clock: impl Into<Field>) -> Fields {
     Fields::tagged("open").with("protocol", protocol).with("clock", clock)

@@ -26,7 +26,6 @@ pub struct RunSummary {
     pub error: Option<String>,
     pub error_type: Option<String>,
     pub has_later_run: bool,
-    #[serde(default)]
     pub build: Option<String>,
 }
 
@@ -86,7 +85,6 @@ pub struct RunInfo {
     pub queue: Option<String>,
     pub priority: i64,
     pub has_next_start: bool,
-    #[serde(default)]
     pub build: Option<String>,
     #[serde(default)]
     pub builds: Vec<BuildChange>,

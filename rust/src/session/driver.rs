@@ -31,20 +31,12 @@ pub(super) struct Driver<'a> {
     idle: Option<(Instant, u64)>,
     /// What the host has said about its end.
     end: Option<Result<(), Failure>>,
-    /// Whether the host has the feature `kept_values`.
-    keeps_values: bool,
 }
 
 impl<'a> Driver<'a> {
     pub fn run(session: &'a Arc<Session>, poll: Poll, output: Output) {
-        let mut driver = Self {
-            session,
-            runs: BTreeMap::new(),
-            timers: BTreeMap::new(),
-            idle: None,
-            end: None,
-            keeps_values: false,
-        };
+        let mut driver =
+            Self { session, runs: BTreeMap::new(), timers: BTreeMap::new(), idle: None, end: None };
         let read = catch(|| {
             driver
                 .read(poll, output)
@@ -141,36 +133,23 @@ impl<'a> Driver<'a> {
 
     fn greet(&mut self, hello: &HostMessage) -> Result<(), Failure> {
         let (setup, protocol) = (&self.session.setup, outgoing::PROTOCOL);
-        if hello.protocol != protocol
-            || !setup.features.iter().all(|needed| hello.features.iter().any(|one| one == needed))
-        {
+        let is_offered = |feature: &&str| hello.features.iter().any(|one| one == feature);
+        if hello.protocol != protocol || !outgoing::FEATURES.iter().all(is_offered) {
             let text = format!(
-                "the host of Fusee {} has protocol {} with the features {:?}, but this SDK needs protocol \
-                 {protocol} with {:?}; use the host of the SDK's release",
-                hello.version, hello.protocol, hello.features, setup.features
+                "the host of Fusee {} does not fit this SDK; upgrade the host to the SDK's release",
+                hello.version
             );
             return Err(Failure::new(kind::CONFIG, text));
         }
+        let mut features = vec!["diagnostics", "input_checks", "kept_values", "plain_values", "serve"];
+        features.extend(&setup.features);
+        features.extend(self.session.host.has_own_log.then_some("log_copies"));
+        let text = "with panic = \"abort\", a panic in one run ends the program at every start";
+        let aborts =
+            cfg!(panic = "abort").then(|| vec![Fields::one("code", "panic-abort").with("text", text)]);
         let mut open =
-            outgoing::open_message(protocol, self.session.clock()).features(setup.features.clone());
+            outgoing::open_message(protocol, self.session.clock()).features(features).diagnostics(aborts);
         open.extend(setup.open.clone());
-        self.keeps_values = hello.features.iter().any(|one| one == "kept_values");
-        open = open.features(self.keeps_values.then(|| vec!["kept_values"]));
-        open = open
-            .features(hello.features.iter().any(|one| one == "input_checks").then(|| vec!["input_checks"]));
-        _ = self.session.offered.set(hello.features.clone());
-        open = open.features(self.session.can_serve().then(|| vec!["serve"]));
-        let wants_copies =
-            self.session.host.has_own_log && hello.features.iter().any(|one| one == "log_copies");
-        open = open.features(wants_copies.then(|| vec!["log_copies"]));
-        let (code, text) =
-            ("panic-abort", "with panic = \"abort\", a panic in one run ends the program at every start");
-        if *self.session.diagnostics.get_or_init(|| hello.features.iter().any(|one| one == "diagnostics")) {
-            let aborts = cfg!(panic = "abort").then(|| vec![Fields::one("code", code).with("text", text)]);
-            open = open.features(vec!["diagnostics"]).diagnostics(aborts);
-        } else if cfg!(panic = "abort") {
-            self.session.warn(code, text);
-        }
         self.session.host.queue(&open)
     }
 
@@ -244,7 +223,7 @@ impl<'a> Driver<'a> {
                 ..Event::default()
             };
             let mut commands = run.play(&HostMessage { now, ..HostMessage::default() }, event);
-            for step in commands.iter_mut().flatten().filter(|one| self.keeps_values && one.tag == "step") {
+            for step in commands.iter_mut().flatten().filter(|one| one.tag == "step") {
                 if step.remove_equal("input", &value) {
                     *step = take(step).passes_result(true);
                     break;

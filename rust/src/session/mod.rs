@@ -88,10 +88,6 @@ pub(crate) struct Session {
     pub watchdog: Watchdog,
     pub attempts: Mutex<BTreeMap<u64, Arc<Attempt>>>,
     pub replayed: OnceLock<HostMessage>,
-    /// Whether the host has the feature `diagnostics`. One of 0.4.0 does not.
-    diagnostics: OnceLock<bool>,
-    /// The features that the host offers.
-    offered: OnceLock<Vec<String>>,
     /// The setting `diagnostics`, once the engine is open.
     actions: OnceLock<BTreeMap<String, String>>,
     began: Instant,
@@ -143,8 +139,6 @@ impl Session {
             runtime,
             attempts: Mutex::default(),
             replayed: OnceLock::new(),
-            diagnostics: OnceLock::new(),
-            offered: OnceLock::new(),
             actions: OnceLock::new(),
             began: Instant::now(),
             notices: Mutex::default(),
@@ -233,18 +227,6 @@ impl Session {
         let (sender, receiver) = oneshot::channel::<()>();
         self.notify(Notice::Timer(Instant::now() + duration, Box::new(|| drop(sender))));
         _ = receiver.await;
-    }
-
-    pub fn has_diagnostics(&self) -> bool {
-        self.diagnostics.get() == Some(&true)
-    }
-
-    pub fn can_serve(&self) -> bool {
-        self.has_feature("serve")
-    }
-
-    pub fn has_feature(&self, name: &str) -> bool {
-        self.offered.get().is_some_and(|all| all.iter().any(|one| one == name))
     }
 
     /// Returns what the setting `diagnostics` says about a code.

@@ -2,7 +2,7 @@
 
 mod doubts;
 mod fingerprint;
-mod level6;
+mod former_refusals;
 mod losses;
 mod outline;
 mod portable;
@@ -10,7 +10,7 @@ mod sorted;
 mod variants;
 mod verified;
 
-pub(crate) use level6::former_refusal;
+pub(crate) use former_refusals::former_refusal;
 pub use portable::{Bytes, IsoDuration, Timestamp};
 
 use crate::diagnostics::catch;

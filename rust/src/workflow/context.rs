@@ -375,8 +375,8 @@ impl<S: 'static> Ctx<S> {
         applies
     }
 
-    /// Encodes what the code passes to a step, a child or a signal. If release 0.4.0 has refused that value in
-    /// this run, a replay refuses it again, and a patch marks where that ends.
+    /// Encodes what the code passes to a step, a child or a signal. If a run of format level 6 has been
+    /// refused that value, a replay refuses it again, and a patch marks where that ends.
     #[track_caller]
     pub(super) fn encode_call<T: Payload>(
         &self,

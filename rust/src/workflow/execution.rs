@@ -169,20 +169,11 @@ impl Execution {
             _ => drop(state),
         }
         if let Some(text) = refusals {
-            let (code, Info { id, ordinal, workflow, .. }) = ("refused-after-cancel", &*self.info);
-            if self.session.has_diagnostics() {
-                commands.insert(0, outgoing::diagnostic_command(code, text).subject(code));
-            } else if !self.is_quiet() && is_new(&format!("{code} {workflow}")) {
-                self.session.warn(code, &format!("run {id}/{ordinal}: {text}"));
-            }
+            let code = "refused-after-cancel";
+            commands.insert(0, outgoing::diagnostic_command(code, text).subject(code));
         }
-        if !warnings.is_empty() && self.session.has_diagnostics() {
-            let warnings = warnings.into_iter().map(|(code, text)| outgoing::diagnostic_command(code, text));
-            return Ok(warnings.chain(commands).collect());
-        }
-        for (code, text) in warnings.iter().filter(|(code, _)| !self.is_quiet() || *code == "likely-rename") {
-            self.session.warn(code, &format!("run {}/{}: {text}", self.info.id, self.info.ordinal));
-        }
+        commands
+            .splice(..0, warnings.into_iter().map(|(code, text)| outgoing::diagnostic_command(code, text)));
         Ok(commands)
     }
 
@@ -309,7 +300,7 @@ impl Execution {
 impl Reporter for Execution {
     fn report_loss(&self, text: &str) -> Result<(), Failure> {
         // The answer to a query has no room for a command.
-        if self.session.has_diagnostics() && !self.state().is_answering {
+        if !self.state().is_answering {
             self.state().commands.push(outgoing::diagnostic_command(LOSSY_VALUE, text));
         } else if !self.is_quiet() {
             _ = report_to(Some(&self.session), None, text);

@@ -120,21 +120,6 @@ impl Handle {
                     "a step with a function and a pool, although only `ctx.remote` can use a pool,",
                     self.site,
                 ),
-                "pool_timeout" if command.get("pool").is_some() && !self.execution.session.can_serve() => {
-                    state.refuse(
-                        "a step with `pool_timeout`, which needs the host of the SDK's release,",
-                        self.site,
-                    );
-                }
-                "at_most_once"
-                    if matches!(&value, Field::Json(text) if text == "true")
-                        && !self.execution.session.has_feature("at_most_once") =>
-                {
-                    state.refuse(
-                        "a step with `at_most_once`, which needs the host of the SDK's release,",
-                        self.site,
-                    );
-                }
                 _ => command.set(name.into(), value),
             }
         });

@@ -162,9 +162,8 @@ impl Execution {
             }
             if event.r#type == "check" {
                 let (_, check) = self.state().messages.checks[event.schema as usize - 1];
-                // A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
-                return check(&event.value, event.passed_over || !self.session.has_diagnostics())
-                    .map(|()| Json::default());
+                // A signal that the run has once left unread must stay so on replay.
+                return check(&event.value, event.passed_over).map(|()| Json::default());
             }
             let reader = self.state().messages.readers[&(event.r#type.clone(), event.name.clone())].clone();
             reader(&event.value)

@@ -14,7 +14,6 @@ use crate::options::Retry;
 use crate::{Error, Failure, Payload, Result, Signal, kind, outgoing, values};
 use std::cell::Cell;
 use std::marker::PhantomData;
-use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -108,11 +107,6 @@ operations! {
 macro_rules! step_options {
     ($($kind:ident),+) => {$(
         impl<T> $kind<T> {
-            /// Has no effect.
-            pub fn fixed_order(self) -> Self {
-                self
-            }
-
             pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
                 self.handle.amend(name, value.into());
                 self
@@ -135,12 +129,6 @@ impl<T> StepCall<T> {
     #[track_caller]
     pub fn outcome(self) -> Operation<T> {
         let execution = &self.handle.execution;
-        if !execution.session.has_feature("outcomes") {
-            execution.refuse(
-                "a call of `outcome`, which needs the host of the SDK's release,",
-                Location::caller(),
-            );
-        }
         if !self.handle.is_cancelled() {
             return Operation::new(self.handle);
         }

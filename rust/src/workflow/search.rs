@@ -31,10 +31,6 @@ impl<S: 'static> Ctx<S> {
     #[track_caller]
     pub fn get_search<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         let (execution, site) = (self.execution(), Location::caller());
-        if !execution.session.has_feature("own_search") {
-            execution.refuse("a call of `get_search`, which needs the host of the SDK's release,", site);
-            return None;
-        }
         let json = execution.state().search.get(name).filter(|json| !json.is_null())?.clone();
         read(&json)
             .inspect_err(|error| {

@@ -136,10 +136,10 @@ async fn a_program_finds_the_bundle_and_a_signal_ends_both() -> Result<()> {
 
 #[tokio::test]
 async fn open_says_what_is_wrong() {
-    let older = r#"echo '{"type":"hello","protocol":1,"version":"0.3.0"}'; read line"#;
+    let older = r#""${FUSEE_COMMAND:-fusee}" host | sed -u '1s/,"zones"//'"#;
     for (text, config) in [
         ("make bundle", config().command(Command::new(TempDir::new().path("fusee")))),
-        ("of Fusee 0.3.0", config().command(shell(older))),
+        ("upgrade the host", config().command(shell(older))),
         ("exit status: 3", config().command(shell("exit 3"))),
         ("cannot read", config().command(shell("echo usage; read line"))),
         ("no_such_setting", config().setting("no_such_setting", 1)),

@@ -83,17 +83,6 @@ async fn a_simulation_calls_no_at_most_once_attempt_twice() {
 }
 
 #[tokio::test]
-async fn a_host_without_the_features_holds_the_run() -> Result<()> {
-    let older = shell(r#""${FUSEE_COMMAND:-fusee}" host | sed -u '1s/"at_most_once",//;1s/"outcomes",//'"#);
-    let engine = Engine::open(config().command(older)).await?;
-    let run = start(&engine, script!(|ctx| mark(ctx, "send").at_most_once(true).await?)).await?;
-    assert_has(held_text(&run).await, &["`at_most_once`, which needs the host"]);
-    let run = start(&engine, script!(|ctx| mark(ctx, "send").at_most_once(false).outcome().await?)).await?;
-    assert_has(held_text(&run).await, &["`outcome`, which needs the host"]);
-    Ok(engine.close().await?)
-}
-
-#[tokio::test]
 async fn a_step_that_has_seen_draining_still_counts() -> Result<()> {
     static CALLS: AtomicU32 = AtomicU32::new(0);
     async fn work(step: Step, (): ()) -> Result<String> {

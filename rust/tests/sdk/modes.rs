@@ -44,11 +44,11 @@ async fn a_worker_a_client_and_a_step_worker_encrypt() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_replica_works_at_an_older_format_level() -> Result<()> {
+async fn a_replica_works_at_the_previous_format_level() -> Result<()> {
     let (dir, address) = (TempDir::new(), free_address());
     let cluster = json!({"me": "a", "replicas": {"a": address}});
     let engine = Engine::open(config().dir(&dir.0).setting("cluster", cluster)).await?;
-    succeed(fusee(&["cluster", "init", "--seed", &address, "--format-level", "4"]));
+    succeed(fusee(&["cluster", "init", "--seed", &address, "--format-level", "8"]));
     let script = script!(|ctx, round| match round {
         0 => ctx.continue_as_new(SCRIPT, &ctx.wait_for(POKE).await?).await?,
         1 => json!([ctx.child(SCRIPT, &(ctx.info().id + "+child"), &2).await?, ctx.wait_for(POKE).await?]),

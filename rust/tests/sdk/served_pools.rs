@@ -144,16 +144,6 @@ async fn a_client_serves_an_encrypted_pool_with_its_state_and_finishes_its_step_
 }
 
 #[tokio::test]
-async fn a_host_without_the_feature_neither_serves_nor_ignores_a_pool_timeout() -> Result<()> {
-    let older = shell(r#""${FUSEE_COMMAND:-fusee}" host | sed -u '1s/"serve",//'"#);
-    let engine = Engine::open(config().command(older)).await?;
-    assert_has(engine.serve(machine("private:a")).await.unwrap_err(), &["cannot serve pools"]);
-    let run = start(&engine, script!(|ctx| ctx.remote(FETCH, &()).pool_timeout(HOUR).await?)).await?;
-    assert_has(held_text(&run).await, &["`pool_timeout`, which needs the host"]);
-    Ok(engine.close().await?)
-}
-
-#[tokio::test]
 async fn a_simulation_runs_the_served_steps_that_have_no_stub() {
     testing::run_seeds(config(), testing::Faults::default().crash(0.2), 0..3, async |engine| {
         engine.serve(machine("private:a")).await; // Each seed begins without the last one's functions.

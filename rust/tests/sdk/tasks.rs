@@ -204,7 +204,7 @@ async fn a_shared_future_outlives_one_of_its_readers(engine: &TestEngine) -> Res
 async fn a_loop_may_repeat_a_call_with_another_closure(engine: &TestEngine) -> Result<()> {
     let script = script!(|ctx| {
         let pay = move |to| ctx.step("pay", move |step, _| echo(step, to), &100);
-        (pay(1).await?, pay(2).await?, pay(3).fixed_order().await?, ctx.map([4, 5], 1, pay).await?)
+        (pay(1).await?, pay(2).await?, pay(3).await?, ctx.map([4, 5], 1, pay).await?)
     });
     assert_eq!(result_of(engine, script).await?, json!([1, 2, 3, [4, 5]]));
     Ok(())

@@ -8,7 +8,6 @@ import {
   type Stream,
   type Update,
 } from "../definitions.js";
-import { RunNotFound } from "../errors.js";
 import { errorOfApi, type Failure, type FailureInfo } from "../failures.js";
 import { checkOptions, wireOptions } from "../options.js";
 import { type Schema, storable } from "../schema.js";
@@ -94,8 +93,6 @@ interface ResultAnswer {
 }
 
 const RECONNECT_MS = 100;
-/** How many offsets of a stream each run has. */
-const RUN_OFFSETS = 100_000_000;
 
 /** Returns the checked JSON of a message's value. A call without a value sends none. */
 export function messageOf(
@@ -110,7 +107,7 @@ export function messageOf(
     : encode(value, where, api.transport);
 }
 
-/** An older engine would pass the tag of `undefined` on to Python code, but it ignores this header. */
+/** The header stands for `undefined`, whose tag must not reach Python code. */
 function inputOf(body: Json | undefined): Call {
   return body === undefined ? { headers: { "fusee-input": "undefined" } } : { body };
 }
@@ -242,31 +239,8 @@ export class Run<Output = unknown> {
         const { value, ...place } = data as StreamPlace & { value: Json };
         after = place.offset;
         if (event === "item") yield { type: "item", value: decode(value) as Item, ...place };
-        else if (event === "restart") yield await this.#withBound(restartOf(place));
+        else if (event === "restart") yield restartOf(place);
       }
-    }
-  }
-
-  /** Adds the bound that protects the runs before a continue-as-new. Fusee 0.3.0 sends none. */
-  async #withBound(restart: StreamPlace & Restart): Promise<StreamPlace & Restart> {
-    if (restart.voidAfter !== undefined) return restart;
-    let { ordinal } = restart;
-    // The marker of a reset precedes its run, and reaches back across earlier resets.
-    if (restart.offset <= (ordinal - 1) * RUN_OFFSETS) {
-      ordinal -= 1;
-      while (ordinal > 1 && (await this.#isReset(ordinal))) ordinal -= 1;
-    }
-    return ordinal > 1 ? { ...restart, voidAfter: (ordinal - 1) * RUN_OFFSETS } : restart;
-  }
-
-  async #isReset(run: number): Promise<boolean> {
-    try {
-      const call = { query: { run } };
-      const info = await this.#api.call<{ reset_position?: unknown }>("GET", this.#path, call);
-      return typeof info.reset_position === "number";
-    } catch (error) {
-      if (error instanceof RunNotFound) return false;
-      throw error;
     }
   }
 

@@ -5,6 +5,28 @@ import type { Json } from "../values.js";
 
 export const PROTOCOL = 1;
 
+/** Those of the host of this release. */
+export const HOST_FEATURES = [
+  "at_most_once",
+  "batches",
+  "busy_poll",
+  "diagnostics",
+  "input_checks",
+  "kept_values",
+  "loaded_max",
+  "log_copies",
+  "open_only",
+  "outcomes",
+  "own_search",
+  "plain_values",
+  "read",
+  "run_calls",
+  "serve",
+  "simulation",
+  "work",
+  "zones",
+] as const;
+
 /** One line from the host. */
 export type HostMessage =
   | HelloMessage
@@ -90,7 +112,7 @@ export interface ReplayedMessage {
   same: number;
   without_code: string[];
   different: Record<string, string>;
-  changed_inputs?: Record<string, string>;
+  changed_inputs: Record<string, string>;
 }
 
 /** Gives a run's code an event. The program answers with `commands`. */
@@ -590,7 +612,7 @@ export interface BeginEvent {
   ordinal: number;
   workflow: string;
   version: string;
-  format_level?: number;
+  format_level: number;
   headers: Record<string, string>;
   recorded: Recorded;
   /** The time of the run's first turn, which is the same in each replay. */

@@ -22,8 +22,8 @@ export interface RunSummary {
   attempt: number | null;
   error: string | null;
   errorType: string | null;
-  hasLaterRun?: boolean;
-  build?: string | null;
+  hasLaterRun: boolean;
+  build: string | null;
 }
 
 /** One run as `describe()` returns it. Times are aware and in UTC. */
@@ -42,46 +42,46 @@ export interface RunInfo {
   unreadSignals: Record<string, number>;
   pending: PendingOperation[];
   error: string | null;
-  waitsForNothing?: string | null;
-  code?: string | null;
+  waitsForNothing: string | null;
+  code: string | null;
   continuedAs: number | null;
-  continues?: number | null;
-  signalled?: string[];
-  journalOperations?: number;
-  journalBytes?: number;
-  journalOperationsMax?: number | null;
-  journalBytesMax?: number | null;
-  firstOfChain?: number | null;
-  newestUnreadSignal?: UnreadSignal | null;
+  continues: number | null;
+  signalled: string[];
+  journalOperations: number;
+  journalBytes: number;
+  journalOperationsMax: number | null;
+  journalBytesMax: number | null;
+  firstOfChain: number | null;
+  newestUnreadSignal: UnreadSignal | null;
   memo: Record<string, unknown>;
   statusText: string | null;
-  finishing?: boolean;
-  delayedUntil?: string | null;
-  deadline?: string | null;
+  finishing: boolean;
+  delayedUntil: string | null;
+  deadline: string | null;
   closeReason: string | null;
-  controlEvents?: ControlEvent[];
+  controlEvents: ControlEvent[];
   parent: string | null;
-  parentOrdinal?: number | null;
+  parentOrdinal: number | null;
   children: ChildInfo[];
-  childCount?: number;
-  openChildren?: number;
+  childCount: number;
+  openChildren: number;
   patches: string[];
-  resetPosition?: number | null;
-  isRetry?: boolean;
-  keyOrdinals?: [number, number][];
+  resetPosition: number | null;
+  isRetry: boolean;
+  keyOrdinals: [number, number][];
   search: Record<string, unknown>;
-  failure?: FailureInfo | null;
-  failedAttempts?: FailedAttempt[];
-  conditions?: string[];
-  laterRuns?: LaterRun[];
+  failure: FailureInfo | null;
+  failedAttempts: FailedAttempt[];
+  conditions: string[];
+  laterRuns: LaterRun[];
   state: OpenState | null;
-  forkedFrom?: string | null;
-  forkedFromOrdinal?: number | null;
+  forkedFrom: string | null;
+  forkedFromOrdinal: number | null;
   queue: string | null;
-  priority?: number;
-  hasNextStart?: boolean;
-  build?: string | null;
-  builds?: BuildChange[];
+  priority: number;
+  hasNextStart: boolean;
+  build: string | null;
+  builds: BuildChange[];
 }
 
 /** The lines of a tree in depth-first order. `is_cut` means that the size limit was reached. */
@@ -103,14 +103,14 @@ export interface JournalEntry {
   input: string;
   outcome: string | null;
   status: string;
-  delivered?: boolean;
+  delivered: boolean;
   at: string;
-  tookUs?: number | null;
+  tookUs: number | null;
   attempts: number;
   errors: string[];
-  inputBase?: number | null;
-  patches?: string[];
-  failures?: FailureInfo[];
+  inputBase: number | null;
+  patches: string[];
+  failures: FailureInfo[];
 }
 
 /** The run that continues after a reset or a retry. For a dry run, the one that would. */
@@ -119,12 +119,12 @@ export interface ResetResult {
   position: number;
   repeated: RepeatedOperation[];
   repeatedCount: number;
-  lastPosition?: number;
-  signals?: number;
-  updates?: number;
-  hasChanged?: boolean;
-  held?: string | null;
-  hasFailed?: boolean;
+  lastPosition: number;
+  signals: number;
+  updates: number;
+  hasChanged: boolean;
+  held: string | null;
+  hasFailed: boolean;
 }
 
 /** One schedule in a list. It has no user data, so it can be read without the encryption key. */
@@ -148,13 +148,13 @@ export interface ScheduleSummary {
   /** How many runs it has started. */
   started: number;
   /** How many times it has not started a run for, by reason. */
-  missed?: Record<string, number>;
+  missed: Record<string, number>;
   /** How many attempts to start a run have failed since the last success. */
   failedStarts: number;
   /** How its last run ended, or "" if none has. */
   lastStatus: string;
   /** Why the schedule itself is held and starts nothing, or `null`. */
-  held?: string | null;
+  held: string | null;
 }
 
 /** The description of one schedule. It also has the attributes of `ScheduleListRow`. */
@@ -168,30 +168,30 @@ export interface ScheduleInfo {
   running: number;
   waiting: number;
   started: number;
-  missed?: Record<string, number>;
+  missed: Record<string, number>;
   failedStarts: number;
   lastStatus: string;
-  held?: string | null;
+  held: string | null;
   /** The version of the workflow, or `null` for the highest registered one. */
-  version?: string | null;
+  version: string | null;
   /** The workflow's arguments, as JSON. */
   input: string;
   /** A description of the calendars whose times are left out. */
-  skip?: string;
+  skip: string;
   /** The earliest time at which it fires, or `null`. */
-  starts?: string | null;
+  starts: string | null;
   /** The latest time at which it fires, or `null`. */
-  ends?: string | null;
+  ends: string | null;
   /** The longest delay of a start. */
-  jitter?: string;
+  jitter: string;
   /** How late a run may still start. */
-  catchup?: string;
+  catchup: string;
   /** The time limit of each run, or `null`. */
-  timeout?: string | null;
+  timeout: string | null;
   /** Whether a run that fails or times out pauses the schedule. */
-  pauseOnFailure?: boolean;
+  pauseOnFailure: boolean;
   /** Why it is paused. */
-  note?: string;
+  note: string;
   /** Its next ten times, without jitter. */
   upcoming: string[];
   /** The IDs of its open runs. */
@@ -201,9 +201,9 @@ export interface ScheduleInfo {
   /** Why the last attempt to start a run failed, or "". */
   startError: string;
   /** The error of the last run that failed or timed out, if none has completed since. */
-  lastFailure?: string | null;
+  lastFailure: string | null;
   /** Its newest 20 changes, oldest first, with who made them and why. */
-  controlEvents?: ControlEvent[];
+  controlEvents: ControlEvent[];
 }
 
 /** How many times of a backfill were accepted, had a run already, or were skipped. */
@@ -224,29 +224,29 @@ export interface QueueInfo {
   /** How many runs may be admitted in each period. */
   rate: number | null;
   /** That period, in seconds. */
-  perS?: number | null;
+  perS: number | null;
   /** How many runs may be admitted at once. */
-  burst?: number | null;
+  burst: number | null;
   /** How many runs may wait. */
   maxWaiting: number | null;
   /** Whether the queue admits no run. */
   isPaused: boolean;
   /** Whether `engine.queues.set` has replaced a bound that the code declares. */
-  isChanged?: boolean;
+  isChanged: boolean;
   /** How many runs wait. Delayed and paused runs do not. */
   waiting: number;
   /** How many runs have a slot. */
   running: number;
   /** How many of those are held. They keep their slots. */
-  held?: number;
+  held: number;
   /** How many of those are paused. They keep their slots. */
-  paused?: number;
+  paused: number;
   /** How many runs were admitted since this process began to lead. */
   admitted: number;
   /** The total time for which those runs had waited. */
-  waitedS?: number;
+  waitedS: number;
   /** Its newest 20 changes, oldest first, with who made them and why. */
-  controlEvents?: ControlEvent[];
+  controlEvents: ControlEvent[];
 }
 
 /** One limit as `engine.limits.list()` returns it. The counts are sums over all its keys. */
@@ -258,13 +258,13 @@ export interface LimitInfo {
   /** The number of permits in force for each key: at a time, or in each period. */
   size: number;
   /** The period of a rate limit in seconds, else `null`. */
-  perS?: number | null;
+  perS: number | null;
   /** The burst of a rate limit, else `null`. */
-  burst?: number | null;
+  burst: number | null;
   /** The size in the code, or `null` if this process has not seen the limit there. */
-  declaredSize?: number | null;
+  declaredSize: number | null;
   /** Whether `engine.limits.set` has replaced what the code declares. */
-  isChanged?: boolean;
+  isChanged: boolean;
   /** How many attempts have a permit of a concurrency limit. */
   inUse: number;
   /** How many attempts use this limit and wait for their permits. */
@@ -272,9 +272,9 @@ export interface LimitInfo {
   /** How many permits this process has handed out. */
   granted: number;
   /** The total time for which those attempts had waited. */
-  waitedS?: number;
+  waitedS: number;
   /** Its newest 20 changes, oldest first, with who made them and why. */
-  controlEvents?: ControlEvent[];
+  controlEvents: ControlEvent[];
 }
 
 /** The state of a run. Every status except `RUNNING` is final. */
@@ -306,12 +306,12 @@ export interface PendingOperation {
   attempt: number;
   nextAt: string | null;
   lastError: string | null;
-  valueType?: string | null;
-  heartbeatAt?: string | null;
+  valueType: string | null;
+  heartbeatAt: string | null;
   details: string | null;
-  waitsForLimits?: string[];
+  waitsForLimits: string[];
   pool: string | null;
-  waitsForPool?: boolean;
+  waitsForPool: boolean;
 }
 
 /** A signal that no wait has received. */
@@ -354,7 +354,7 @@ export interface ControlEvent {
 export interface ChildInfo {
   id: string;
   ordinal: number;
-  closePolicy?: string | null;
+  closePolicy: string | null;
 }
 
 /** A recorded exception. Its `str` is a traceback like Python's, without Fusee's own frames. */
@@ -406,11 +406,11 @@ export interface BuildChange {
  */
 export interface Branch {
   depth: number;
-  link?: string;
+  link: string;
   id: string;
   ordinal: number | null;
   run: RunInfo | null;
-  isAbove?: boolean;
+  isAbove: boolean;
 }
 
 /** An operation that the old run has called, and that the new run may call again. */

@@ -69,9 +69,6 @@ export class Answers {
   }
 
   #send(answer: Held): void {
-    const { run, hold, early } = answer;
     this.#host.send({ type: "commands", ...answer });
-    // An older host ignores `hold`, but holds the run for this.
-    if (hold && !early) this.#host.send({ type: "stray", run, site: hold });
   }
 }

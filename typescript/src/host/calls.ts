@@ -23,8 +23,6 @@ const UNREAD_CHARACTERS_MAX = 8_000_000;
 export class Calls implements Transport {
   /** While a signal ends the process, calls stay open, so that no error of theirs ends it first. */
   isInterrupted = false;
-  /** Those of the host. With `run_calls`, a start and a result cost it less than a `call`. */
-  features: readonly string[] = [];
   /** Counts the calls and the parts of their answers. */
   traffic = 0;
   readonly #send: (message: ProgramMessage) => void;
@@ -48,8 +46,8 @@ export class Calls implements Transport {
   }
 
   send(request: Request): Promise<Response> {
-    const isDirect = this.features.includes("run_calls");
-    const direct = isDirect ? (startOf(request) ?? resultOf(request)) : undefined;
+    // A start and a result have messages of their own, which cost the host less than a `call`.
+    const direct = startOf(request) ?? resultOf(request);
     return this.ask(direct ?? messageOf(request), request.signal);
   }
 

@@ -8,7 +8,7 @@ export type {
   CheckEvent as Check,
   ReplayedMessage as Replayed,
 } from "../generated/messages.js";
-export { PROTOCOL } from "../generated/messages.js";
+export { HOST_FEATURES, PROTOCOL } from "../generated/messages.js";
 
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 

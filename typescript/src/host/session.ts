@@ -28,6 +28,8 @@ import {
   type AttemptMessage,
   type Check,
   type DefinitionDiagnostic,
+  type HelloMessage,
+  HOST_FEATURES,
   type Incoming,
   PROTOCOL,
   type Replayed,
@@ -60,6 +62,7 @@ export interface Tester {
   rest(): Promise<void>;
 }
 
+/** The features that every session uses. */
 const FEATURES = [
   "at_most_once",
   "batches",
@@ -85,7 +88,7 @@ const keyOf = (name: string, version: string): string => JSON.stringify([name, v
 export class Session {
   readonly earlyErrors = registeredNames();
   readonly calls = new Calls((message) => this.host.send(message), this);
-  readonly served = new ServedSteps(this.calls, (message) => this.calls.ask(message));
+  readonly served = new ServedSteps((message) => this.calls.ask(message));
   readonly host: HostProcess;
   /** Resolves when the engine is open, or when a replay has its report. */
   readonly ready = deferred<Replayed | undefined>();
@@ -148,13 +151,9 @@ export class Session {
     void this.host.ended.then((error) => this.#end(error));
   }
 
-  /** Whether the host is alive and takes diagnostics, which that of Fusee 0.4.0 does not. */
-  get hasDiagnostics(): boolean {
+  /** Whether the host is alive and has said hello, and so takes diagnostics. */
+  get #isConnected(): boolean {
     return hosts.has(this.#sendDiagnostic);
-  }
-
-  hasFeature(name: string): boolean {
-    return this.calls.features.includes(name);
   }
 
   readonly #sendDiagnostic = (diagnostic: DefinitionDiagnostic): void =>
@@ -166,14 +165,14 @@ export class Session {
 
   /** Reports a diagnostic outside a turn. */
   diagnose(code: string, text: string, subject?: string): void {
-    if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code, text, subject });
+    if (this.#isConnected) this.host.send({ type: "diagnostic", code, text, subject });
     else this.printAlone(code, text);
   }
 
   /** Reports a loss outside a turn. With an attempt's token, an error also holds its run. */
   reportLoss(text: string, token?: number): void {
     const action = this.#actions[LOSSY_VALUE];
-    if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code: LOSSY_VALUE, text, token });
+    if (this.#isConnected) this.host.send({ type: "diagnostic", code: LOSSY_VALUE, text, token });
     else printOnce(LOSSY_VALUE, text, action);
     refuseLoss(text, action);
   }
@@ -226,30 +225,7 @@ export class Session {
   #handle(message: Exclude<Incoming, Turn>): void {
     switch (message.type) {
       case "hello":
-        if ("simulation" in this.#open && !message.features?.includes("simulation")) {
-          const text = `the host of Fusee ${message.version} cannot simulate; upgrade it, or use TestEngine`;
-          this.host.kill(new ConfigError(text));
-        } else if (this.#open.features?.some((name) => !message.features?.includes(name))) {
-          const text = `the host of Fusee ${message.version} cannot select the open runs; upgrade it`;
-          this.host.kill(new ConfigError(text));
-        } else if (message.protocol === PROTOCOL) {
-          const features = FEATURES.filter((name) => message.features?.includes(name));
-          this.calls.features = features;
-          if (features.includes("diagnostics")) hosts.add(this.#sendDiagnostic);
-          else for (const { code, text } of this.#found) printAlone(code, text);
-          this.host.send({
-            type: "open",
-            protocol: PROTOCOL,
-            clock: now(),
-            program: programPaths(),
-            diagnostics: this.hasDiagnostics ? [...collected.values(), ...this.#found] : undefined,
-            ...this.#open,
-            features: [...features, ...(this.#open.features ?? [])],
-          });
-        } else {
-          const text = `this SDK speaks version ${PROTOCOL} of the host protocol, and the host of Fusee ${message.version} speaks version ${message.protocol}; install the same release of both`;
-          this.host.kill(new ConfigError(text));
-        }
+        this.#greet(message);
         break;
       case "opened":
         this.#actions = message.actions ?? {};
@@ -286,6 +262,24 @@ export class Session {
       case "chunk":
         this.calls.receive(message);
     }
+  }
+
+  #greet({ protocol, features, version }: HelloMessage): void {
+    if (protocol !== PROTOCOL || !HOST_FEATURES.every((name) => features?.includes(name))) {
+      const text = `the host of Fusee ${version} does not fit this SDK; upgrade the host to the SDK's release`;
+      this.host.kill(new ConfigError(text));
+      return;
+    }
+    hosts.add(this.#sendDiagnostic);
+    this.host.send({
+      type: "open",
+      protocol: PROTOCOL,
+      clock: now(),
+      program: programPaths(),
+      diagnostics: [...collected.values(), ...this.#found],
+      ...this.#open,
+      features: [...FEATURES, ...(this.#open.features ?? [])],
+    });
   }
 
   #attempt(message: AttemptMessage): void {
@@ -328,7 +322,7 @@ export class Session {
       return;
     }
     this.#openTurn = Promise.resolve(execution.takeTurn(turn)).then((answer) => {
-      if (this.calls.features.includes("kept_values")) omitResult(answer, value);
+      omitResult(answer, value);
       this.host.sendNow(() => {
         this.#answers.add({ run: turn.run, early: true, ...answer });
         this.#answers.send();

@@ -43,12 +43,9 @@ export async function skipWhileWaiting(session: Session): Promise<void> {
       [wasIdle, looks] = [false, 0];
       continue;
     }
-    // A host without `simulation` is too old for `waiting`.
-    const reason = !calls.features.includes("simulation")
-      ? "an older host"
-      : open.some(({ signal }) => signal)
-        ? "a call with the option signal"
-        : otherWork();
+    const reason = open.some(({ signal }) => signal)
+      ? "a call with the option signal"
+      : otherWork();
     const { user, system } = realProcess.cpuUsage(cpu);
     const isIdle = !reason && user + system < IDLE_CPU_US_MAX;
     if (isIdle && wasIdle) {

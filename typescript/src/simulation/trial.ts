@@ -47,7 +47,7 @@ export class Trial implements Transport, Tester {
     readonly notes: Notes,
   ) {
     this.#calls = calls;
-    this.served = new ServedSteps(calls, (message) => this.ask(message));
+    this.served = new ServedSteps((message) => this.ask(message));
   }
 
   /** Runs a test until it ends, or until one of its stubs fails it. */

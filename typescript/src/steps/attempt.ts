@@ -31,7 +31,7 @@ export interface StepContext {
    * A step in a pool gets `"cancelled"` for a timeout too.
    */
   readonly cancelReason?: "cancelled" | "timeout" | "shutdown" | undefined;
-  /** The name of the workflow that has called the step. In a pool, it is empty if that workflow's engine is of 0.5.0 or earlier. */
+  /** The name of the workflow that has called the step. */
   readonly workflow?: string;
   /** The details of the last heartbeat of an earlier attempt, if there is one. */
   readonly details: unknown;

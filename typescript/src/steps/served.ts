@@ -36,11 +36,8 @@ export function stepsByName(steps: readonly AnyStep[]): Map<string, AnyStep> {
 export class ServedSteps {
   readonly #servings = new Set<Serving>();
 
-  /** `features` are those of the host, and `ask` sends it a message. */
-  constructor(
-    private readonly host: { readonly features: readonly string[] },
-    private readonly ask: (message: Question) => Promise<Response>,
-  ) {}
+  /** `ask` sends the host a message. */
+  constructor(private readonly ask: (message: Question) => Promise<Response>) {}
 
   find(pool: string, name: string): AnyStep | undefined {
     for (const { pools, steps } of this.#servings) {
@@ -58,9 +55,6 @@ export class ServedSteps {
     }
     if (!Number.isSafeInteger(slots) || slots < 1) {
       throw new ConfigError(`slots must be a whole number of at least 1, not ${slots}`);
-    }
-    if (!this.host.features.includes("serve")) {
-      throw new ConfigError("this host cannot serve pools; use the host of the SDK's release");
     }
     const serving = { pools: new Set<string>(pools), steps: stepsByName(steps) };
     this.#refuseOtherFunctions(serving);

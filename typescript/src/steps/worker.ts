@@ -399,27 +399,17 @@ function fieldsOf(ending: { value: unknown } | Verdict, call: Call, attempt: Att
     : "";
   const failure = remoteFailure({ ...ending.failure, message: opening + ending.failure.message });
   return {
-    failure: { ...failure, non_retryable: nonRetryable, retry_after: delayOf(retryAfter) },
+    failure: {
+      ...failure,
+      non_retryable: nonRetryable,
+      retry_after: retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter"),
+    },
   };
 }
 
 function remoteFailure(failure: Failure): object {
   const { type, message, cause } = failure;
   return { type, message, traceback: tracebackOf(failure), cause: cause && remoteFailure(cause) };
-}
-
-const SECONDS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
-const COMPACT_PART = /(\d+(?:\.\d+)?) *(ms|[smhdw]) */g;
-
-/** Returns the compact form as seconds, because older engines take no text. */
-function delayOf(duration: string | undefined): number | string | undefined {
-  if (duration === undefined) return undefined;
-  const text = durationOf(duration, "RetryAfter");
-  if (text.replace(COMPACT_PART, "") !== "") return text;
-  return [...duration.matchAll(COMPACT_PART)].reduce(
-    (sum, [, count, unit]) => sum + Number(count) * (SECONDS[unit as string] as number),
-    0,
-  );
 }
 
 /** Waits until all promises have settled, but no longer than the time. */

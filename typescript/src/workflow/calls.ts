@@ -4,11 +4,11 @@ import { isStorable } from "../schema.js";
 import { encode, encodeWithErrors, type Json, withFormerRules } from "../values.js";
 import type { Execution } from "./execution.js";
 
-/** The patch that marks where a call has taken a value that release 0.4.0 refuses. */
+/** The patch that marks where a call has taken a value that format level 6 refuses. */
 const VALUES_PATCH = "fusee-values";
 const ERROR_INPUTS_LEVEL = 8;
 
-/** Encodes a value of a call. If release 0.4.0 has refused it in this run, a replay does so too. */
+/** Encodes a value of a call. If the SDK has refused it at format level 6, a replay does so too. */
 export function encodeCall(execution: Execution, value: unknown, where: string): Json {
   if (execution.acceptsEdits) return encode(value, where, execution);
   try {
@@ -27,7 +27,7 @@ export function inputOf(execution: Execution, value: unknown, name: string): Jso
 
 /** Like `inputOf`, but the input may hold errors. An older run may have caught their refusal. */
 export function stepInputOf(execution: Execution, value: unknown, name: string): Json | undefined {
-  return value === undefined || (execution.begin.format_level ?? 0) < ERROR_INPUTS_LEVEL
+  return value === undefined || execution.begin.format_level < ERROR_INPUTS_LEVEL
     ? inputOf(execution, value, name)
     : encodeWithErrors(value, `the input of ${name}`, execution);
 }

@@ -213,16 +213,6 @@ export class Context<Input = never> {
     this.#execution.warn("ignored-option", text, name);
   }
 
-  /** Holds the run if the host would ignore one of a step's options. */
-  #checkFeatures(name: string, { pool, poolTimeout, atMostOnce }: StepOptions): void {
-    if (poolTimeout !== undefined && pool) {
-      this.#execution.requireFeature("serve", `a call of step ${name} with a poolTimeout`);
-    }
-    if (atMostOnce) {
-      this.#execution.requireFeature("at_most_once", `a call of step ${name} with atMostOnce`);
-    }
-  }
-
   /** Runs a step, and records its input and its outcome. The options override the step's own. */
   step<StepInput, Output>(
     step: Step<StepInput, Output>,
@@ -244,7 +234,6 @@ export class Context<Input = never> {
     if (typeof step === "string") {
       if (typeof given !== "function") throw new TypeError(`step ${step} needs a function`);
       if (options.pool !== undefined) this.#refuseClosureInPool(step, options);
-      this.#checkFeatures(step, options);
       const command: Operation = {
         ...wireStepOptions(options),
         type: "step",
@@ -264,12 +253,11 @@ export class Context<Input = never> {
     if (
       input === undefined &&
       isForNodeWorker &&
-      (this.#execution.begin.format_level ?? 0) >= UNDEFINED_INPUT_LEVEL
+      this.#execution.begin.format_level >= UNDEFINED_INPUT_LEVEL
     ) {
       input = encode(undefined);
     }
     const chosen = this.#overridden(step.options, options);
-    this.#checkFeatures(name, chosen);
     const command: Operation = {
       ...wireStepOptions(chosen),
       type: "step",
@@ -621,7 +609,6 @@ export class Context<Input = never> {
 
   /** Returns a search attribute of the run, or `undefined`. A replay reads the same value. */
   getSearch(name: string): Search[string] | undefined {
-    this.#execution.requireFeature("own_search", "a call of ctx.getSearch");
     return this.#execution.search.get(textOf(name, "a name"));
   }
 

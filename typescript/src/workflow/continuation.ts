@@ -18,7 +18,7 @@ const CONTINUE_PATCH = "fusee-continue";
 /** Code that begins more operations than this after the call is not on its way out. */
 const OPERATIONS_MAX = 100;
 
-/** A signal that the host has delivered. An older host gives no `number`, and cannot take it back. */
+/** A signal that the host has delivered. */
 export interface Arrival {
   number?: number | undefined;
   /** The number of the handler's call, unless a wait has got the signal. */

@@ -10,7 +10,6 @@ import type { AsyncResource } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { isPromise } from "node:util/types";
 import type { AnyWorkflow } from "../definitions.js";
-import { isFirst } from "../diagnostics.js";
 import { CancelledError, CodeError, ReadOnlyViolation, StepCancelled } from "../errors.js";
 import { classNamesOf, errorOf, failureOf, withoutFrames } from "../failures.js";
 import type { Begin, Check, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
@@ -65,11 +64,9 @@ export interface Answer {
 interface Surroundings extends LossReporter {
   readonly inherited: AsyncResource | undefined;
   readonly propagator: ContextPropagator | undefined;
-  readonly hasDiagnostics: boolean;
   /** The names of the error classes that were registered when the session began. */
   readonly earlyErrors: ReadonlySet<string>;
   diagnose(code: string, text: string, subject: string): void;
-  hasFeature(name: string): boolean;
   workflowOf(name: string, version: string): AnyWorkflow | undefined;
 }
 
@@ -159,7 +156,7 @@ export class Execution {
     this.steps = new StepCodes(session.propagator);
     this.#stray = stray;
     this.#ctx = ctxOf(this);
-    if ((begin.format_level ?? 0) < GLOBALS_LEVEL) return;
+    if (begin.format_level < GLOBALS_LEVEL) return;
     const lostWaits = new LostWaits(this);
     this.lostWaits = lostWaits;
     this.#globals = {
@@ -304,12 +301,6 @@ export class Execution {
     this.#isDead = true;
   }
 
-  /** Holds the run if the host lacks a feature, and so would ignore an option or end at a command. */
-  requireFeature(feature: string, call: string): void {
-    if (this.#session.hasFeature(feature) || !this.mayAct()) return;
-    this.hold(`${call}, which needs the host of the SDK's release`);
-  }
-
   get search(): OwnSearch {
     this.#search ??= new OwnSearch(this.begin);
     return this.#search;
@@ -447,7 +438,7 @@ export class Execution {
   }
 
   get acceptsEdits(): boolean {
-    return (this.begin.format_level ?? 0) >= EDITS_LEVEL;
+    return this.begin.format_level >= EDITS_LEVEL;
   }
 
   /** Returns a function that gives a map its limit for each decision. A replay gets the recorded one. */
@@ -539,17 +530,12 @@ export class Execution {
   }
 
   /** Reports a diagnostic about the code, unless it replays. `subject` tells occurrences apart. */
-  warn(code: string, text: () => string, subject = "", level: Level = "warning"): void {
+  warn(code: string, text: () => string, subject = ""): void {
     if (this.#commands && this.turn.replaying) return;
     const { name } = this.workflow;
-    if (this.#session.hasDiagnostics) {
-      const { id, ordinal } = this.begin;
-      if (this.#commands) this.#commands.push({ type: "diagnostic", code, text: text(), subject });
-      else this.#session.diagnose(code, `${id}/${ordinal} ${text()}`, `${name} ${subject}`);
-    } else if (level === "error" || isFirst(`${name} ${code} ${subject}`)) {
-      if (this.#commands) this.#commands.push(lineOf(level, `${text()} [${code}]`));
-      else writeNow(this, level, `${text()} [${code}]`);
-    }
+    const { id, ordinal } = this.begin;
+    if (this.#commands) this.#commands.push({ type: "diagnostic", code, text: text(), subject });
+    else this.#session.diagnose(code, `${id}/${ordinal} ${text()}`, `${name} ${subject}`);
   }
 
   /** If the loss is an error, the host discards the turn, so workflow code gets no exception. */
@@ -563,8 +549,7 @@ export class Execution {
   }
 
   reportUnhandled(errors: unknown[]): void {
-    for (const text of unhandledTexts(errors))
-      this.warn("unawaited-failure", () => text, "", "error");
+    for (const text of unhandledTexts(errors)) this.warn("unawaited-failure", () => text);
   }
 
   /** Returns the wait of a call that is refused for a cancellation. In a held run it never ends. */
@@ -580,7 +565,6 @@ export class Execution {
 
   /** Returns how an operation has really ended, even if the code has cancelled it. */
   outcomeOf(promise: Promise<unknown>): Promise<unknown> {
-    this.requireFeature("outcomes", "a call of ctx.outcome");
     if (!this.mayAct()) return idleWait().promise;
     const id = this.#cancelled?.get(promise);
     if (id === undefined) {
@@ -677,7 +661,7 @@ export class Execution {
     const clock = () => this.turn.now;
     if (!this.#isReadOnly) return this.draw("now", clock);
     if (!this.#commands) return clock();
-    if ((this.begin.format_level ?? 0) < CLOCK_LEVEL) {
+    if (this.begin.format_level < CLOCK_LEVEL) {
       const text = () =>
         `calls ctx.now() in a predicate${atCallSite()}, which gets a later time on replay below` +
         ` format level ${CLOCK_LEVEL}; give the condition a timeout instead`;

@@ -154,7 +154,7 @@ export class Handlers {
   followProtocol(): boolean {
     const execution = this.#execution;
     const { begin, turn, workflow } = execution;
-    if (this.#hasOrderPatch || (begin.format_level ?? 0) < ORDER_LEVEL) return false;
+    if (this.#hasOrderPatch || begin.format_level < ORDER_LEVEL) return false;
     const hasOption = workflow.options.stopOnCancel !== undefined;
     if (hasOption && !turn.patches?.includes(ORDER_PATCH)) return true;
     this.#hasOrderPatch = execution.patchedAlone(ORDER_PATCH);

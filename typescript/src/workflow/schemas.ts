@@ -112,7 +112,7 @@ export class Schemas {
       throw error instanceof PayloadMismatch ? withoutFrames(error) : error;
     }
     const fill = () => withDefaults(schema, value, result);
-    // Release 0.4.0 leaves out a default that it cannot store, such as Infinity.
+    // A run of format level 6 leaves out a default that it cannot store, such as Infinity.
     const filled = this.#execution.acceptsEdits ? fill() : withFormerRules(fill);
     return filled !== value && this.#execution.patched(DEFAULTS_PATCH) ? filled : value;
   }

@@ -1,7 +1,7 @@
 package values
 
 // The journal does not record a call whose input the SDK has refused. To replay a run of format level 6,
-// the SDK must therefore know which inputs release 0.4.0 refused.
+// the SDK must therefore know which inputs it refused at that level.
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"fusee.invalid/fusee/internal/wire"
 )
 
-// FormerRefusal returns the error that release 0.4.0 gave for a value which [Encode] accepts, or nil.
+// FormerRefusal returns the error that a run of format level 6 got for a value which [Encode] accepts, or nil.
 // An unsupported type held the run at a step or a child, and was an error only for a signal.
 func FormerRefusal[T any](value T, isSignal bool) error {
 	v := reflect.ValueOf(&value).Elem()

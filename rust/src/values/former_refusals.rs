@@ -1,7 +1,7 @@
-//! The values that release 0.4.0 refused.
+//! The values that the SDK refused in runs of format level 6.
 //!
-//! The journal does not record a call whose input the SDK has refused. To replay a run of format level 6, the
-//! SDK must therefore know those inputs.
+//! The journal does not record a call whose input the SDK has refused. To replay such a run, the SDK
+//! must therefore know those inputs.
 
 use super::{Payload, doubts, fingerprint, refusal};
 use crate::Failure;
@@ -9,7 +9,7 @@ use crate::fields::Json;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// Returns the error that release 0.4.0 gave for a value which `encode` has accepted.
+/// Returns the error that such a run got for a value which `encode` has accepted.
 pub(crate) fn former_refusal<T: Payload>(value: &T, json: &Json) -> Option<Failure> {
     let copy: T = doubts::read(json.or_null()).ok()?;
     if fingerprint(value).ok() != fingerprint(&copy).ok() {
