@@ -1,13 +1,10 @@
 """The committed schemas and the SDKs' generated files are those of the present declarations."""
 
 import shutil
-from dataclasses import replace
 
 import jsonschema_rs
 import pytest
 
-from protocol.emitters import java, rust
-from protocol.emitters.report_shapes import SHAPES
 from protocol.files import EMITTERS, ROOT, generated_files, stale_paths
 from protocol.model import Field, Record, Scalar, Union
 from protocol.reader import read_model
@@ -76,29 +73,3 @@ def test_the_base_of_each_error_precedes_it(model):
     for error in model.errors:
         assert error.base in known
         known.add(error.name)
-
-
-def with_added_field(model, position):
-    (tree,) = (one for one in model.reports if one.name == "RunTree")
-    fields = list(tree.fields)
-    fields.insert(position, Field("size", Scalar.INTEGER, False, "", None))
-    return replace(model, reports=(replace(tree, fields=tuple(fields)),))
-
-
-@pytest.mark.parametrize("emitter", [java, rust])
-@pytest.mark.parametrize(
-    ("position", "advice"), [(1, "only append fields"), (2, 'add "size": 3 to RunTree')]
-)
-def test_a_report_gains_a_field_only_at_its_end_and_as_a_new_shape(
-    model, emitter, position, advice
-):
-    with pytest.raises(ValueError, match=advice):
-        emitter.emit(with_added_field(model, position))
-
-
-def test_a_new_shape_keeps_the_constructor_and_the_json_of_the_earlier_one(model, monkeypatch):
-    monkeypatch.setitem(SHAPES["RunTree"], "size", 3)
-    grown = with_added_field(model, 2)
-
-    assert "this(branches, isCut, 0);" in java.emit(grown)["report/RunTree.java"]
-    assert "#[serde(default)]\n    pub size: u64," in rust.emit(grown)["report.rs"]

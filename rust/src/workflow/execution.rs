@@ -5,7 +5,7 @@ use super::polls::{Plan, Polls, Rank};
 use super::races::Races;
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
-use crate::diagnostics::{catch, is_new, log};
+use crate::diagnostics::{catch, log};
 use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage, Recorded};
