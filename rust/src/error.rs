@@ -159,7 +159,7 @@ impl Failure {
     #[track_caller]
     pub fn data<T: Payload>(&self, kind: &str) -> Result<Option<T>, Self> {
         let Some(link) = self.chain().find(|link| link.kind() == kind) else { return Ok(None) };
-        let data = values::decode(&link.0.data);
+        let data = values::read(&link.0.data, values::Refuses::VaryingDefaults);
         if let (Err(problem), Some(execution)) = (&data, workflow::current()) {
             execution.refuse(
                 &format!("a mistake in the data of the error {kind}, {link} ({problem})"),

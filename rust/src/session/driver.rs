@@ -6,6 +6,7 @@ use crate::diagnostics::{catch, lock, log, print};
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
+use crate::values::Refuses;
 use crate::workflow::Execution;
 use crate::{Failure, kind, outgoing, values};
 use log::Level;
@@ -155,7 +156,8 @@ impl<'a> Driver<'a> {
 
     fn check_input(&self, event: Event) {
         let check = self.session.setup.workflows[event.schema as usize].check;
-        let outcome = catch(|| check.map_or(Ok(()), |check| check(&event.value, false))).flatten();
+        let outcome =
+            catch(|| check.map_or(Ok(()), |check| check(&event.value, Refuses::Misreads))).flatten();
         self.answer(
             outgoing::commands_message(0),
             Ok(vec![outgoing::answer_command().outcome(outcome.map(|()| event.value))]),

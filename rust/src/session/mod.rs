@@ -15,6 +15,7 @@ use crate::incoming::HostMessage;
 use crate::propagator::AnyPropagator;
 use crate::serving::ServedSteps;
 use crate::step::{Attempt, StepCode};
+use crate::values::Refuses;
 use crate::{Failure, kind, outgoing};
 use driver::Driver;
 use host::Host;
@@ -253,7 +254,7 @@ impl Session {
         let (name, input) = (start.text_of("workflow").unwrap_or_default(), start.json_of("input"));
         let mut checks =
             self.setup.workflows.iter().filter(|one| one.name == name).filter_map(|one| one.check);
-        checks.all(|check| catch(|| check(&input, false)).flatten().is_ok())
+        checks.all(|check| catch(|| check(&input, Refuses::Misreads)).flatten().is_ok())
     }
 
     /// Returns the host's answer to a question, or the engine's error. Dropping the future aborts the call.

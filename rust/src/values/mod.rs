@@ -4,6 +4,7 @@ mod doubts;
 mod fingerprint;
 mod former_refusals;
 mod losses;
+mod misreads;
 mod outline;
 mod portable;
 mod sorted;
@@ -44,8 +45,19 @@ pub trait Payload: Serialize + DeserializeOwned + Debug + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Debug + 'static> Payload for T {}
 
-/// A function that fails unless a value has some type. With `true`, it also refuses a likely rename.
-pub(crate) type Check = fn(&Json, bool) -> Result<(), Failure>;
+/// What a reading refuses, beyond what serde_json does.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Refuses {
+    /// Only defaults that vary, as in a run below format level 9.
+    VaryingDefaults,
+    /// Those, and what [`misreads`] finds.
+    Misreads,
+    /// Those defaults, and an object that may have a renamed key.
+    Renames,
+}
+
+/// A function that fails unless a value has some type.
+pub(crate) type Check = fn(&Json, Refuses) -> Result<(), Failure>;
 
 /// Reads a text as some type, and returns the fingerprint of the value.
 type Reread = fn(&str) -> serde_json::Result<u64>;
@@ -72,7 +84,7 @@ fn is_unit<T: Payload>() -> bool {
 /// Returns the check for a type, unless the type takes any value.
 pub(crate) fn check_of<T: Payload>() -> Option<Check> {
     let takes_anything = is_unit::<T>() || TypeId::of::<T>() == TypeId::of::<Value>();
-    (!takes_anything).then_some(|json, refuses_renames| read::<T>(json, refuses_renames).map(drop))
+    (!takes_anything).then_some(|json, refuses| read::<T>(json, refuses).map(drop))
 }
 
 pub(crate) fn encode<T: Payload>(value: &T, reporter: &dyn Reporter) -> Result<Json, Failure> {
@@ -233,10 +245,10 @@ pub(crate) fn has_ordinary_numbers(json: &Json) -> bool {
 
 /// Reads a value. An absent one counts as null, and `()` ignores any value.
 pub(crate) fn decode<T: Payload>(json: &Json) -> Result<T, Failure> {
-    read(json, false)
+    read(json, Refuses::Misreads)
 }
 
-pub(crate) fn read<T: Payload>(json: &Json, refuses_renames: bool) -> Result<T, Failure> {
+pub(crate) fn read<T: Payload>(json: &Json, refuses: Refuses) -> Result<T, Failure> {
     let text = if is_unit::<T>() { "null" } else { json.or_null() };
     let refusal =
         |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
@@ -245,20 +257,24 @@ pub(crate) fn read<T: Payload>(json: &Json, refuses_renames: bool) -> Result<T, 
         && let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
         && rewritten != text
     {
-        verify_read(text, &rewritten, reread::<T>, refuses_renames).map_err(refusal)?;
+        verify_read(text, &rewritten, reread::<T>, refuses).map_err(refusal)?;
     }
     Ok(value)
 }
 
 /// Checks a value that its type writes in another way than it was given.
-fn verify_read(given: &str, rewritten: &str, reread: Reread, refuses_renames: bool) -> Result<(), String> {
+fn verify_read(given: &str, rewritten: &str, reread: Reread, refuses: Refuses) -> Result<(), String> {
     let print = reread(given).map_err(|error| error.to_string())?;
     if reread(given).ok() != Some(print) {
         return Err(
             "each reading gives another value, so a replay would differ; a default must be constant".into()
         );
     }
-    if !refuses_renames {
+    if refuses == Refuses::Misreads {
+        misreads::refuse_foreign_object(given, rewritten, reread)?;
+        misreads::refuse_rounding(given, rewritten, reread, print)?;
+    }
+    if refuses != Refuses::Renames {
         return Ok(());
     }
     let (Ok(given), Ok(rewritten)) = (given.parse::<Value>(), rewritten.parse()) else { return Ok(()) };

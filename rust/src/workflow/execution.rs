@@ -12,6 +12,7 @@ use crate::incoming::{Event, HostMessage, Recorded};
 use crate::reporter::{LOSSY_VALUE, Reporter, report_to};
 use crate::session::Session;
 use crate::step::StepCode;
+use crate::values::Refuses;
 use crate::{Failure, Payload, Result, kind, outgoing, values};
 use log::Level;
 use std::cell::{Cell, RefCell, RefMut};
@@ -102,6 +103,8 @@ pub(super) struct State {
 
     /// The run has format level 7, so a deploy may change the limits of its maps.
     pub accepts_edits: bool,
+    /// The run has format level 9.
+    refuses_misreads: bool,
     /// An operation, and how many maps have begun while it was the last one.
     pub maps: (u64, u64),
     pub last_operation: u64,
@@ -128,7 +131,15 @@ impl Execution {
         begin.recorded.search.reverse();
         let (recorded, accepts_edits) = (take(&mut begin.recorded), begin.format_level >= 7);
         let (search, races) = (take(&mut begin.search), Races::new(begin));
-        let state = RefCell::new(State { recorded, search, accepts_edits, races, ..State::default() });
+        let refuses_misreads = begin.format_level >= 9;
+        let state = RefCell::new(State {
+            recorded,
+            search,
+            accepts_edits,
+            refuses_misreads,
+            races,
+            ..State::default()
+        });
         let (last_site, ready, woken) = (Cell::new(workflow.site), RefCell::default(), RefCell::default());
         let execution = Rc::new(Self { number, session, info, last_site, ready, woken, state });
         execution.spawn(Role::Main, None, (workflow.run)(take(&mut begin.input)), workflow.site);
@@ -159,6 +170,9 @@ impl Execution {
             self.enter(|| if is_answering { self.answer(&event) } else { self.apply(event) });
         }
         let mut state = self.state();
+        if !is_answering {
+            state.find_forgotten_waits();
+        }
         let (mut commands, warnings) = (take(&mut state.commands), take(&mut state.warnings));
         let refusals = state.take_refusals();
         match (&state.mistake, &state.panic) {
@@ -278,16 +292,21 @@ impl Execution {
 
     /// Returns a value of the journal, or else holds the run. A replay test also looks for a rename.
     pub(super) fn read<T: Payload>(&self, json: &Json, what: &str, site: Site) -> Option<T> {
-        let value = self.require(values::decode(json), what, site)?;
+        let value = self.require(values::read(json, self.refuses()), what, site)?;
         if self.is_quiet()
             && self.session.setup.open.get("replay").is_some()
-            && let Err(why) = values::read::<T>(json, true)
+            && let Err(why) = values::read::<T>(json, Refuses::Renames)
         {
             self.state()
                 .warnings
                 .push(("likely-rename", format!("{what} at {site} may have a renamed field: {why}")));
         }
         Some(value)
+    }
+
+    /// Returns what this run refuses in a value that it reads.
+    pub(super) fn refuses(&self) -> Refuses {
+        if self.state().refuses_misreads { Refuses::Misreads } else { Refuses::VaryingDefaults }
     }
 
     /// Returns a value, or else holds the run.

@@ -9,7 +9,7 @@ use crate::diagnostics::catch;
 use crate::fields::{Fields, Json};
 use crate::incoming::Event;
 use crate::step::check_input;
-use crate::values::{self, Check};
+use crate::values::{self, Check, Refuses};
 use crate::{Failure, Payload, Query, Result, Signal, Update, kind, outgoing};
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +35,8 @@ pub(super) struct Messages {
     passed_over: BTreeSet<String>,
     /// The waits that have taken a signal from `given_back` at their call, and may never be awaited.
     claims: BTreeSet<Id>,
+    /// The waits that have got a signal, which the code may not have read yet, each with its task.
+    served: BTreeMap<Id, Option<Id>>,
     /// The tasks of the running handlers.
     pub running: BTreeSet<Id>,
 }
@@ -163,7 +165,8 @@ impl Execution {
             if event.r#type == "check" {
                 let (_, check) = self.state().messages.checks[event.schema as usize - 1];
                 // A signal that the run has once left unread must stay so on replay.
-                return check(&event.value, event.passed_over).map(|()| Json::default());
+                let refuses = if event.passed_over { Refuses::Renames } else { self.refuses() };
+                return check(&event.value, refuses).map(|()| Json::default());
             }
             let reader = self.state().messages.readers[&(event.r#type.clone(), event.name.clone())].clone();
             reader(&event.value)
@@ -334,12 +337,36 @@ impl State {
         }
         self.promise(id).signal_number = Some(number);
         let is_standing = take(&mut self.promise(id).is_detached);
+        let owner = self.promises[&id].owner;
         self.settle(id, Ok(value));
         if is_standing {
             self.release(id, false);
         } else {
             self.prefer_if_oldest(id, number);
+            self.messages.served.insert(id, owner);
         }
+    }
+
+    /// Reports each wait that has an unread signal while its task awaits another wait for that signal.
+    pub fn find_forgotten_waits(&mut self) {
+        let mut served = take(&mut self.messages.served);
+        served.retain(|id, owner| {
+            let Some(wait) = self.promises.get(id).filter(|one| one.signal_number.is_some()) else { return false };
+            let is_awaited_instead = |other: &Promise| {
+                other.signal == wait.signal && other.owner == *owner && other.waker.is_some()
+            };
+            let is_forgotten =
+                self.races.is_on && self.operations.values().any(|other| is_awaited_instead(&self.promises[other]));
+            if is_forgotten {
+                self.warnings.push(("forgotten-wait", format!(
+                    "the wait of {} has taken the signal that the code now awaits with another wait; drop a wait \
+                     that has lost a race, or await it again",
+                    wait.site
+                )));
+            }
+            !is_forgotten
+        });
+        self.messages.served = served;
     }
 
     /// Takes an unread signal from its wait, for the oldest pending wait or else the next reader.

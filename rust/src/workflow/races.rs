@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct Races {
     /// The run has format level 9.
-    is_on: bool,
+    pub is_on: bool,
     /// How many signals had arrived before the newest timer or child.
     newest: u64,
     /// How many signals had arrived before the event of this turn.

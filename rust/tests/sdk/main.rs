@@ -21,10 +21,12 @@ mod losses;
 #[allow(dead_code)] // The manual has functions that it never calls.
 mod manual;
 mod messages;
+mod misreads;
 mod mistakes;
 mod modes;
 mod programs;
 mod propagator;
+mod races;
 mod schedules_and_search;
 mod served_pools;
 mod tasks;
