@@ -313,24 +313,24 @@ sim-fixed-groups: $(DEV)
 	@$(SWARM) --level group --seeds 60:300
 	@$(SWARM) --level cluster --seeds 8:70
 	@$(SWARM) --level server --seeds 4:20
-	@$(SWARM) --level model_server --seeds 4:16
+	@$(SWARM) --level model --mode server --seeds 4:16
 
 sim-fixed-features: $(DEV)
 	@$(SWARM) --level health --seeds 0:20
 	@$(SWARM) --level schedules --seeds 0:30
-	@$(SWARM) --level schedules_cluster --seeds 0:8
+	@$(SWARM) --level schedules --mode group --seeds 0:8
 	@$(SWARM) --level clocks --seeds 0:4
 	@$(SWARM) --level queues --seeds 0:12
-	@$(SWARM) --level queues_cluster --seeds 0:3
-	@$(SWARM) --level queues_server --seeds 0:6
+	@$(SWARM) --level queues --mode group --seeds 0:3
+	@$(SWARM) --level queues --mode server --seeds 0:6
 	@$(SWARM) --level model --seeds 30:150
-	@$(SWARM) --level model_cluster --seeds 0:30
+	@$(SWARM) --level model --mode group --seeds 0:30
 	@$(SWARM) --level database --seeds 4:24
-	@$(SWARM) --level database_cluster --seeds 4:12
-	@$(SWARM) --level database_server --seeds 4:12
+	@$(SWARM) --level database --mode group --seeds 4:12
+	@$(SWARM) --level database --mode server --seeds 4:12
 	@$(SWARM) --level streams --seeds 0:6
-	@$(SWARM) --level streams_cluster --seeds 0:3
-	@$(SWARM) --level streams_server --seeds 0:4
+	@$(SWARM) --level streams --mode group --seeds 0:3
+	@$(SWARM) --level streams --mode server --seeds 0:4
 	@$(SWARM) --level deploys --seeds 4:12
 	@$(SWARM) --level progress --seeds 2:20
 
@@ -346,12 +346,12 @@ sim-groups: $(DEV) ## simulate groups and servers with new seeds for 35 minutes
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level members --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level server --seeds fresh --minutes 5
-	@$(BIN)/python -m sim.swarm --level model_server --seeds fresh --minutes 5
+	@$(BIN)/python -m sim.swarm --level model --mode server --seeds fresh --minutes 5
 
 sim-model: $(DEV) ## check new generated programs against the model of the semantics for twenty minutes
 	@$(BIN)/python -m sim.swarm --level model --seeds fresh --minutes 8
-	@$(BIN)/python -m sim.swarm --level model_cluster --seeds fresh --minutes 6
-	@$(BIN)/python -m sim.swarm --level model_server --seeds fresh --minutes 6
+	@$(BIN)/python -m sim.swarm --level model --mode group --seeds fresh --minutes 6
+	@$(BIN)/python -m sim.swarm --level model --mode server --seeds fresh --minutes 6
 
 # Needs a Python that is linked to libsqlite3. On such a Python, `make test-all` runs a few of these seeds.
 sim-files: $(DEV) ## simulate file faults below SQLite with new seeds for ten minutes

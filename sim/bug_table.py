@@ -11,7 +11,7 @@ import statistics
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from threading import Event
 from typing import TYPE_CHECKING
 
@@ -69,7 +69,8 @@ class Row:
         )
         hits = f"{sum(count is not None for count in self.seeds)}/{len(self.seeds)}"
         say = self.headline or self.bug.equivalent
-        return (self.bug.name, self.bug.level, self.by_scenario, seeds, hits, say[:90])
+        level = sim.levels.title(self.bug.level, self.bug.mode)
+        return (self.bug.name, level, self.by_scenario, seeds, hits, say[:90])
 
 
 HEADER = ("bug", "level", "scenario", "median seeds", "starts", "how it was first seen")
@@ -108,14 +109,15 @@ def verdict_of(exit_code: int, output: str) -> str:
 
 
 def seeds_to_catch(
-    bugs: str, level: str, start: int, seeds: int, stops: Event | None = None
+    bug: Bug, start: int, seeds: int, stops: Event | None = None
 ) -> tuple[int | None, str]:
     """Return how many seeds from a start on it takes, and what the first catch said.
 
     Without a catch, return None, and a note if seeds have timed out.
     """
     found: list[SeedOutcome] = []
-    good, bad = Job(level), Job(level, bugs, seed_s_max=SEED_S_MAX)
+    good = Job(bug.level, mode=bug.mode)
+    bad = replace(good, bug=bug.name, seed_s_max=SEED_S_MAX)
     sound: Worker | None = None
     position, timeouts = start, 0
     while position < start + seeds and timeouts < TIMEOUTS_MAX:
@@ -125,7 +127,7 @@ def seeds_to_catch(
             break
         seed = found[0].seed
         position = seed + 1
-        if has_timed_out(found[0]) and not declares_hang(bugs):
+        if has_timed_out(found[0]) and not bug.hangs:
             timeouts += 1
             continue
         if sound is None:
@@ -164,22 +166,19 @@ def measure(
     seeds: int,
     starts: int,
     jobs: int,
-    level: str | None,
     on_row: Callable[[Row], None],
 ) -> list[Row]:
     """Measure every bug; call `on_row` with each result as it arrives."""
-    known = sim.levels.names()
     stops = Event()
 
     def one(bug: Bug) -> Row:
         row = Row(bug, play_scenario(bug.scenario, bug.name), tried=seeds)
-        where = level or bug.level
-        if seeds and not bug.equivalent and (where in known or "." in where):
+        if seeds and not bug.equivalent:
             for number in range(starts):
                 if stops.is_set():
                     break
                 start = number * START_DISTANCE
-                count, said = seeds_to_catch(bug.name, where, start, seeds, stops)
+                count, said = seeds_to_catch(bug, start, seeds, stops)
                 row.seeds.append(count)
                 row.headline = row.headline or "".join(said.splitlines()[:1])
         return row

@@ -1,4 +1,4 @@
-"""What a campaign runs: a level, an optional bug, and the faults that are turned off."""
+"""What a campaign runs: a level in a mode, an optional bug, and the faults that are turned off."""
 
 from __future__ import annotations
 
@@ -46,10 +46,13 @@ class Job:
     ask: SeedOptions = SeedOptions()
     seed_s_max: float = 60.0
     """A seed that takes longer hangs."""
+    mode: str | None = None
 
     def command(self, seeds: range, ask: SeedOptions | None = None) -> str:
         """Return the command that runs these seeds again."""
         parts = [f"python -m sim.swarm --seeds {seeds.start}:{seeds.stop} --level {self.level}"]
+        if self.mode is not None:
+            parts.append(f"--mode {self.mode}")
         if self.bug is not None:
             parts.append(f"--bug {self.bug}")
         return " ".join(parts + (self.ask if ask is None else ask).arguments())

@@ -56,6 +56,8 @@ class Worker:
         self._rest = b""
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 - it lives as long as the worker
         command = [python, "-m", "sim.worker", "--level", job.level]
+        if job.mode is not None:
+            command += ["--mode", job.mode]
         if job.bug is not None:
             command += ["--bug", job.bug]
         self.process = subprocess.Popen(

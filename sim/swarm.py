@@ -3,7 +3,8 @@
     python -m sim.swarm --seeds 0:10000                 these seeds
     python -m sim.swarm --seeds fresh --minutes 2       new seeds each time; prints the first
     python -m sim.swarm --seeds 17:18 --without torn    one seed, without one family of faults
-    python -m sim.swarm --level all --seeds fresh --minutes 30    every level, one after the other
+    python -m sim.swarm --level queues --mode group --seeds 0:10  one level in one mode
+    python -m sim.swarm --level all --seeds fresh --minutes 30    every level in each of its modes
 
 Exit codes: 0 clean; 1 a seed failed, or the campaign's coverage is too low; 2 usage error; 130
 Ctrl-C, after printing the results so far; 141 the output pipe was closed.
@@ -25,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 import sim.bug_injection
 import sim.bugs
+import sim.levels
 from sim.command_exit import INTERRUPTED, ended
 from sim.job import Job, SeedOptions
 from sim.unsupported import UnsupportedPython
@@ -41,7 +43,7 @@ SHRINK_S = 120.0
 _FRESH_BITS = 40
 _SHARE_MINUTES_MIN = 0.001
 """The share of a level when the levels before it have used up the time."""
-_ONE_LEVEL_OPTIONS = ("workload", "bug", "without", "events", "clients", "json")
+_ONE_LEVEL_OPTIONS = ("mode", "workload", "bug", "without", "events", "clients", "json")
 
 
 class BadUsage(Exception):
@@ -77,6 +79,11 @@ def make_parser() -> argparse.ArgumentParser:
         "--level",
         default="byte",
         help="a level in sim/levels (default: byte), the name of a module, or all",
+    )
+    add(
+        "--mode",
+        choices=sim.levels.MODES,
+        help="the mode, for levels that offer a choice; default: the first that the level has",
     )
     add("--workload", help="the workload, for levels that have several")
     add("--minutes", type=float, help="stop after this many minutes; all levels share them")
@@ -142,12 +149,10 @@ def check_arguments(given: argparse.Namespace) -> None:
 
 def make_job(given: argparse.Namespace, level: Any) -> Job:
     """Check what is asked for against the level. Raises `BadUsage`."""
-    from sim.levels import option_names
-
     without = tuple(family for text in given.without for family in text.split(","))
     ask = SeedOptions(without, given.events, given.clients, given.workload)
     words = {"without": "--without", "events_max": "--events", "clients_max": "--clients"}
-    unknown = sorted(set(ask.values()) - option_names(level))
+    unknown = sorted(set(ask.values()) - sim.levels.option_names(level))
     if unknown:
         raise BadUsage(f"level {level.NAME} has no {words.get(unknown[0], '--' + unknown[0])}")
     for family in without:
@@ -157,19 +162,23 @@ def make_job(given: argparse.Namespace, level: Any) -> Job:
     workloads = getattr(level, "WORKLOADS", ())
     if given.workload is not None and given.workload not in workloads:
         raise BadUsage(f"--workload {given.workload}: level {level.NAME} has {list(workloads)}")
-    return Job(given.level, given.bug, ask, given.seed_seconds)
+    mode = sim.levels.choose_mode(given.level, given.mode)
+    return Job(given.level, given.bug, ask, given.seed_seconds, mode)
 
 
-def load_level(name: str) -> Any:
-    """Import a level. Raises `BadUsage`."""
-    from sim.levels import load, names
-
+def load_level(name: str, mode: str | None) -> Any:
+    """Import a level in a mode. Raises `BadUsage`."""
     try:
-        return load(name)
+        default = sim.levels.load(name)
     except ModuleNotFoundError as error:
         if error.name is None or not error.name.endswith(name.rpartition(".")[2]):
             raise
-        raise BadUsage(f"--level {name}: there is {', '.join(names())}") from None
+        raise BadUsage(f"--level {name}: there is {', '.join(sim.levels.names())}") from None
+    if mode is None:
+        return default
+    if mode not in (modes := sim.levels.modes(name)):
+        raise BadUsage(f"--mode {mode}: level {name} has {', '.join(modes) or 'no --mode'}")
+    return sim.levels.load(name, mode)
 
 
 def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: ProgressLine) -> Tally:
@@ -233,7 +242,6 @@ def report_failures(
 
 def shrunk_text(outcome: SeedOutcome, job: Job, level: Any) -> str:
     """Make a failing seed small; return what is left of it as text."""
-    from sim.levels import option_names
     from sim.report import failure_text
     from sim.runner import Worker, run_once
     from sim.shrink import Shrinker
@@ -248,7 +256,7 @@ def shrunk_text(outcome: SeedOutcome, job: Job, level: Any) -> str:
 
     shrinker = Shrinker(outcome, job.ask, run, may_go_on=lambda: time.monotonic() < deadline_s)
     try:
-        shrinker.shrink(level.FAMILIES, option_names(level))
+        shrinker.shrink(level.FAMILIES, sim.levels.option_names(level))
     finally:
         worker.close()
     if shrinker.ask == job.ask:
@@ -278,6 +286,7 @@ def write_json(path: Path, tally: Tally, job: Job, level: Any, elapsed_s: float)
         "commit": commit(),
         "python": sys.version.split()[0],
         "level": job.level,
+        "mode": job.mode,
         "bug": job.bug,
         "options": job.ask.values(),
         "elapsed_s": round(elapsed_s, 1),
@@ -289,7 +298,7 @@ def write_json(path: Path, tally: Tally, job: Job, level: Any, elapsed_s: float)
 def run_level(given: argparse.Namespace) -> tuple[int, Tally]:
     """Run one level; return the exit code and totals. Raises `BadUsage`, `UnsupportedPython`."""
     seeds = parse_seeds(given.seeds)
-    level = load_level(given.level)
+    level = load_level(given.level, given.mode)
     job = make_job(given, level)
     from sim.report import ProgressLine
     from sim.runner import WorkerFailed
@@ -331,14 +340,13 @@ def try_level(given: argparse.Namespace) -> tuple[int, str]:
 
 
 def run_all_levels(given: argparse.Namespace) -> int:
-    """Run each level for an equal share of the time that is left; return the exit code."""
-    from sim.levels import names
-
-    levels, start_s = names(), time.monotonic()
+    """Run each level in each mode for an equal share of the time left; return the exit code."""
+    levels, start_s = sim.levels.combinations(), time.monotonic()
     worst = CLEAN
     summary: list[str] = []
-    for done, name in enumerate(levels):
-        one = argparse.Namespace(**vars(given) | {"level": name})
+    for done, (level, mode) in enumerate(levels):
+        name = sim.levels.title(level, mode)
+        one = argparse.Namespace(**vars(given) | {"level": level, "mode": mode})
         if given.minutes is not None:
             left = given.minutes - (time.monotonic() - start_s) / 60
             one.minutes = max(left / (len(levels) - done), _SHARE_MINUTES_MIN)

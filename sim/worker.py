@@ -1,6 +1,6 @@
 """A worker process: reads seed ranges from stdin, and writes each seed's outcome to stdout.
 
-    python -m sim.worker --level LEVEL [--bug NAME]
+    python -m sim.worker --level LEVEL [--mode MODE] [--bug NAME]
 
     in    {"from": 0, "to": 100, "ask": {"without": [...], "events_max": 50}}
     out   {"ready": ...}, then one SeedOutcome per line
@@ -96,6 +96,7 @@ def main() -> int:
     """Run one worker."""
     parser = argparse.ArgumentParser(prog="sim.worker", description=__doc__.splitlines()[0])
     parser.add_argument("--level", required=True)
+    parser.add_argument("--mode")
     parser.add_argument("--bug")
     given = parser.parse_args()
     # Ctrl-C goes to everybody; whoever runs the campaign ends its workers.
@@ -109,7 +110,7 @@ def main() -> int:
     from sim.levels import load
 
     try:
-        level = load(given.level)
+        level = load(given.level, given.mode)
         _check_applied(finders)
     except Exception as error:
         print("".join(format_exception(error)), file=sys.stderr)

@@ -30,6 +30,8 @@ class Bug:
     """The source that replaces the fragment or the function."""
     level: str
     """The simulator's level that reaches the code."""
+    mode: str | None = None
+    """The mode of that level, unless its default reaches the code."""
     scenario: str
     """The directed scenario that catches the bug every time."""
     failure: str = ""

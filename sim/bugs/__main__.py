@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 import sim.bug_injection
 import sim.bugs
+import sim.levels
 from sim.command_exit import ended
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--starts", type=int, default=3, help="number of starting points for the random seeds")
     add("--only", action="append", metavar="NAME", help="check only this bug; may be repeated")
     add("--level", help="bugs of this level only")
+    add("--mode", choices=sim.levels.MODES, help="bugs of this mode of a level only")
     add("--jobs", type=int, default=os.cpu_count() or 1, help="number of bugs to check in parallel")
     add("--checkers", action="store_true", help="check the bugs in the checkers themselves")
     add("--canary", metavar="NAME", help="fail unless random seeds catch this bug")
@@ -72,6 +74,10 @@ def chosen(given: argparse.Namespace) -> list[Bug]:
         bugs = [bug for bug in bugs if bug.level == given.level]
         if not bugs:
             raise BadUsage(f"--level {given.level}: no such bug is of this level")
+    if given.mode is not None:
+        bugs = [bug for bug in bugs if sim.levels.choose_mode(bug.level, bug.mode) == given.mode]
+        if not bugs:
+            raise BadUsage(f"--mode {given.mode}: no such bug is of this mode")
     for bug in bugs:
         sim.bug_injection.check_fits(bug)
     return bugs
@@ -81,7 +87,7 @@ def run_canary(bug: Bug, seeds: int) -> int:
     """Run random seeds with a bug in; red unless one of them says so."""
     from sim.bug_table import seeds_to_catch
 
-    count, said = seeds_to_catch(bug.name, bug.level, 0, seeds)
+    count, said = seeds_to_catch(bug, 0, seeds)
     if count is None:
         why = said or "the checkers may be broken"
         print(f"canary {bug.name}: not caught in {seeds:,} seeds; {why}")
@@ -110,9 +116,7 @@ def run_bugs(bugs: list[Bug], given: argparse.Namespace) -> int:
     def on_row(row: Row) -> None:
         print(" ".join(row.cells()[:5]), file=sys.stderr, flush=True)
 
-    rows = measure(
-        bugs, seeds=given.seeds, starts=given.starts, jobs=given.jobs, level=None, on_row=on_row
-    )
+    rows = measure(bugs, seeds=given.seeds, starts=given.starts, jobs=given.jobs, on_row=on_row)
     print(table(rows))
     free = [row.bug.name for row in rows if not row.is_caught]
     if free:

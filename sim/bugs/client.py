@@ -161,7 +161,8 @@ BUGS = (
         module="fusee.client.streams",
         fragment="    if request.is_latest:  #",
         instead="    if False:  #",
-        level="streams_cluster",
+        level="streams",
+        mode="group",
         scenario="the_latest_item_is_not_stale",
     ),
     Bug(
@@ -170,7 +171,8 @@ BUGS = (
         module="fusee.client.streams",
         fragment="    if page.status and not request.is_latest:",
         instead="    if False:",
-        level="streams_server",
+        level="streams",
+        mode="server",
         scenario="a_reader_follows_a_reset_that_is_committing",
     ),
 )

@@ -154,7 +154,8 @@ BUGS = (
         module="fusee.engine.commands.start",
         fragment="        _check_fleet(core, core.fleets, workflow_id, started)",
         instead="        pass",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="an_id_has_one_fleet",
     ),
     Bug(
@@ -361,7 +362,8 @@ BUGS = (
         module="fusee.engine.ops.step",
         fragment="    if task.was_interrupted or task.writer:",
         instead="    if task.was_interrupted:",
-        level="streams_cluster",
+        level="streams",
+        mode="group",
         scenario="an_outcome_needs_its_items",
     ),
     Bug(
@@ -502,7 +504,8 @@ BUGS = (
         module="fusee.engine.outbox.receiver",
         fragment="        check_message(run, signals, message.name)\n",
         instead="",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="workers_refuse_unreadable_signals",
     ),
     Bug(
@@ -520,7 +523,8 @@ BUGS = (
         module="fusee.engine.outbox.receiver",
         fragment="    if signal_id not in signals.ids:\n",
         instead="    if False:\n",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="workers_deliver_a_repeated_message",
     ),
     Bug(
@@ -547,7 +551,8 @@ BUGS = (
         module="fusee.engine.outbox.remote",
         fragment="            return close_policy_for(core, run, cause)\n",
         instead="            return None\n",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="close_policies_reach_other_workers",
     ),
     Bug(
@@ -772,7 +777,8 @@ BUGS = (
         module="fusee.engine.queues.policy",
         fragment="next(iter(lane.in_memory.items()))",
         instead="next(reversed(lane.in_memory.items()))",
-        level="queues_server",
+        level="queues",
+        mode="server",
         scenario="queue_order_holds_over_workers",
     ),
     Bug(
@@ -835,7 +841,8 @@ BUGS = (
         module="fusee.engine.queues.policy",
         fragment="rule.burst - 1 - len(self.granted)",
         instead="rule.burst - 1",
-        level="queues_server",
+        level="queues",
+        mode="server",
         scenario="queue_order_holds_over_workers",
     ),
     Bug(
@@ -1275,7 +1282,8 @@ not run.is_parked:
         module="fusee.engine.runs.update_index",
         fragment="            self.entries[record.target] = self.running[record.position] = entry\n",
         instead="            self.running[record.position] = entry\n",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="a_new_owner_repeats_no_update",
     ),
     Bug(
@@ -1401,7 +1409,8 @@ not run.is_parked:
         module="fusee.engine.steps.outcome_transfer",
         fragment="    if outcome.writer:",
         instead="    if False:",
-        level="streams_server",
+        level="streams",
+        mode="server",
         scenario="a_stragglers_outcome_needs_its_items",
     ),
     Bug(
@@ -1438,7 +1447,8 @@ not run.is_parked:
         module="fusee.engine.steps.passed_pools",
         fragment="return [pool for pool in pools if pool not in served]",
         instead="return []",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_bad_worker_serves_a_pool_only_as_the_last",
     ),
     Bug(

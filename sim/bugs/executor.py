@@ -61,7 +61,8 @@ BUGS = (
         module="fusee.executor.pools",
         fragment="if event.version == remote.call_version and not event.losses:",
         instead="if event.version == remote.call_version:",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_lost_step_worker_interrupts_its_attempt",
     ),
     Bug(
@@ -70,7 +71,8 @@ BUGS = (
         module="fusee.executor.pools",
         fragment="        elif remote.is_overdue:",
         instead="        elif False:",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_lost_private_pool_reaches_the_workflow",
     ),
     Bug(
@@ -88,7 +90,8 @@ BUGS = (
         module="fusee.executor.pools",
         fragment="remote.wait = self._loop.call_later(limit_s, self._on_overdue, remote)",
         instead="self._loop.call_later(limit_s, lambda: remote.attempt.task in self._by_task and self._fail(remote, PoolTimeout('late'), is_final=True))",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="pool_timeout_spares_a_running_step",
     ),
     Bug(
@@ -97,7 +100,8 @@ BUGS = (
         module="fusee.executor.pools",
         fragment="is_timed = call.pool_timeout_s and not self._is_new(remote)",
         instead="is_timed = False",
-        level="pools_cluster",
+        level="pools",
+        mode="group",
         scenario="pool_timeout_excludes_a_failover",
     ),
     Bug(

@@ -27,7 +27,8 @@ BUGS = (
         module="fusee.runtime.backends.roles",
         fragment="if self._is_closing and not self.roles.leads:",
         instead="if False:",
-        level="pools_cluster",
+        level="pools",
+        mode="group",
         scenario="a_draining_replica_does_not_keep_the_lead",
     ),
     Bug(
@@ -143,7 +144,8 @@ BUGS = (
         module="fusee.runtime.lifecycle",
         fragment="self._closed and not (self._is_draining_pools and FOR_POOLS.get())",
         instead="self._closed",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_close_repeats_no_served_step",
     ),
     Bug(
@@ -152,7 +154,8 @@ BUGS = (
         module="fusee.runtime.lifecycle",
         fragment="pools.drain(drain_s), name",
         instead="pools.drain(0), name",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_close_repeats_no_served_step",
     ),
     Bug(

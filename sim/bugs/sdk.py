@@ -70,7 +70,8 @@ BUGS = (
 def advance(self):
     return not any(task.cancelling() and not task.done() for task in self._loop.tasks)
 """,
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="cleanup_ends_on_another_worker",
     ),
     Bug(

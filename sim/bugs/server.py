@@ -9,7 +9,8 @@ BUGS = (
         module="fusee.server.control",
         fragment="CLOSES | OUTBOX if receivers else CLOSES",
         instead="CLOSES",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="a_server_controls_runs_without_workers",
     ),
     Bug(
@@ -79,7 +80,8 @@ BUGS = (
         module="fusee.server.deploy_checks",
         fragment="verdict.build in self._serving_builds(session.fleet)",
         instead="any(verdict.build in self._serving_builds(one) for one in self._fleets)",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_build_is_checked_in_each_fleet",
     ),
     Bug(
@@ -88,7 +90,8 @@ BUGS = (
         module="fusee.server.deploy_checks",
         fragment="held, asked.only, is_own)",
         instead="held, asked.only)",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_check_ignores_other_fleets",
     ),
     Bug(
@@ -97,7 +100,8 @@ BUGS = (
         module="fusee.server.fleet_changes",
         fragment="if heir is None and name in open_runs and name != SCHEDULE_WORKFLOW:",
         instead="if False:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_retires_when_nothing_needs_it",
     ),
     Bug(
@@ -106,7 +110,8 @@ BUGS = (
         module="fusee.server.fleet_moves",
         fragment="return home is self._fleets.default and any(",
         instead="return any(",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_without_workers_keeps_its_workflows",
     ),
     Bug(
@@ -115,7 +120,8 @@ BUGS = (
         module="fusee.server.fleet_moves",
         fragment="        moves.update(self.requested)\n",
         instead="",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_retires_when_nothing_needs_it",
     ),
     Bug(
@@ -124,7 +130,8 @@ BUGS = (
         module="fusee.server.fleet_moves",
         fragment="if is_paused or self._is_unused(workflow, in_use):",
         instead="if True:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_move_repeats_no_step",
     ),
     Bug(
@@ -133,7 +140,8 @@ BUGS = (
         module="fusee.server.fleets",
         fragment="record_in(core.table.latest(FLEETS_ID), FleetsChanged)",
         instead="core.hidden.latest(FLEETS_ID, FleetsChanged)",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="fleets_survive_failovers",
     ),
     Bug(
@@ -142,7 +150,8 @@ BUGS = (
         module="fusee.server.leases",
         fragment="if is_free and not self._has_foreign_stragglers(session, shard):",
         instead="if is_free:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="the_last_worker_has_outcomes_of_two_fleets",
     ),
     Bug(
@@ -169,7 +178,8 @@ BUGS = (
         module="fusee.server.leases",
         fragment="        fleets.record()\n",
         instead="",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="fleets_survive_failovers",
     ),
     Bug(
@@ -232,7 +242,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.leases",
         fragment="is_free = self._is_recorded and not self.shards[shard].holder",
         instead="is_free = self._is_recorded",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="a_server_controls_runs_without_workers",
     ),
     Bug(
@@ -259,7 +270,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.leases",
         fragment="if self.holder_for(one.workflow_id) is session]",
         instead="if False]",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_move_repeats_no_step",
     ),
     Bug(
@@ -268,7 +280,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.lookups",
         fragment="set(shards), fleets.workflows_of(fleet)",
         instead="set(shards), ALL_WORKFLOWS",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_gets_only_its_own_runs",
     ),
     Bug(
@@ -286,7 +299,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.queues",
         fragment="self._leases.index_of(workflow_id))",
         instead="shard_of(workflow_id, table.shard_count))",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_queue_admits_runs_in_their_fleets",
     ),
     Bug(
@@ -295,7 +309,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.reign",
         fragment="asked, self.fleets.workflows_of(session.fleet))",
         instead="asked, lookups.ALL_WORKFLOWS)",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_gets_only_its_own_runs",
     ),
     Bug(
@@ -319,7 +334,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.reign",
         fragment="        self.queues.ask_again(shard % SHARD_COUNT)\n",
         instead="",
-        level="queues_server",
+        level="queues",
+        mode="server",
         scenario="queue_slots_hold_over_workers",
     ),
     Bug(
@@ -328,7 +344,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.routing",
         fragment="if call.is_pinning and (call.code or call.source_id) and call not in self._abandoned:",
         instead="if False:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="an_abandoned_start_pins_its_id",
     ),
     Bug(
@@ -337,7 +354,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.routing",
         fragment="            self._pins.add(call, owner.fleet)",
         instead="            pass",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="two_fleets_race_for_an_id",
     ),
     Bug(
@@ -346,7 +364,8 @@ lease.number, timing.grace_ns // 1_000_000))
         module="fusee.server.routing",
         fragment="            if self._must_return(call):",
         instead="            if False:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_without_workers_blocks_no_shard",
     ),
     Bug(

@@ -9,7 +9,8 @@ BUGS = (
         module="fusee.step_worker.served",
         fragment="return is_drained is None or not is_drained()",
         instead="return True",
-        level="pools_cluster",
+        level="pools",
+        mode="group",
         scenario="a_drained_replica_takes_no_steps",
     ),
     Bug(
@@ -18,7 +19,8 @@ BUGS = (
         module="fusee.step_worker.served",
         fragment="is_unchecked = self._engine.is_unchecked()",
         instead="is_unchecked = False",
-        level="pools_server",
+        level="pools",
+        mode="server",
         scenario="a_bad_worker_serves_a_pool_only_as_the_last",
     ),
 )

@@ -62,7 +62,8 @@ BUGS = (
         module="fusee.worker.detached_steps",
         fragment='            if is_wanted and count_of(self._core, run, task.position, "") == 0:',
         instead="            if is_wanted:",
-        level="streams_server",
+        level="streams",
+        mode="server",
         scenario="a_reclaimed_step_has_its_markers",
     ),
     Bug(
@@ -108,7 +109,8 @@ BUGS = (
             self._requests[waiter] = request
             self._on_grant(waiter)
 """,
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="workers_share_a_limit",
     ),
     Bug(
@@ -117,7 +119,8 @@ BUGS = (
         module="fusee.worker.routed_calls",
         fragment="            self._local.core.table.forget_ended(call.workflow_id, last_ordinal)\n",
         instead="",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="an_id_has_one_fleet",
     ),
     Bug(
@@ -126,7 +129,8 @@ BUGS = (
         module="fusee.worker.router",
         fragment="if retry.fleet and type(sent) is MessagesRequest:",
         instead="if False:",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_fleet_without_workers_blocks_no_shard",
     ),
     Bug(
@@ -135,7 +139,8 @@ BUGS = (
         module="fusee.worker.router",
         fragment="if core.fleets is not None and len(parts := _by_id(request)) > 1:",
         instead="if not (parts := [request]):",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="a_move_repeats_no_step",
     ),
     Bug(
@@ -144,7 +149,8 @@ BUGS = (
         module="fusee.worker.router",
         fragment="if keyless != request:",
         instead="if False:",
-        level="model_server",
+        level="model",
+        mode="server",
         scenario="a_client_drops_a_reason_with_a_warning",
     ),
     Bug(
@@ -153,7 +159,8 @@ BUGS = (
         module="fusee.worker.router",
         fragment="        if core.fleets is None:\n            return True",
         instead="        if core.shards is not None:\n            return True",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="two_fleets_race_for_an_id",
     ),
     Bug(
@@ -180,7 +187,8 @@ BUGS = (
         module="fusee.worker.stragglers",
         fragment="sent = set(map(id, error.sent))",
         instead="sent = set()",
-        level="fleets_server",
+        level="fleets",
+        mode="server",
         scenario="the_last_worker_has_outcomes_of_two_fleets",
     ),
 )

@@ -1,7 +1,7 @@
 """The harness of a server, with one worker in each of two fleets.
 
 Fleet "east" has the workflow `perform`, and fleet "west" has `mail` and `bill`. The programs and
-the checkers are those of the level `fleets_server`.
+the checkers are those of the level `fleets`.
 """
 
 from __future__ import annotations

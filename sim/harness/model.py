@@ -17,7 +17,9 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from sim.levels import full, model, model_server, server
+from sim.levels import full, server
+from sim.levels.model import server as model_server
+from sim.levels.model import standalone as model
 from sim.model.programs import IDLE_US, WAKE
 from sim.scenarios import ScenarioFailed
 

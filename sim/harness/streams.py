@@ -17,7 +17,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from sim.checkers.streams import Cursor
-from sim.levels import cluster, full, server, streams, streams_cluster, streams_server
+from sim.levels import cluster, full, server
+from sim.levels.streams import group as streams_group
+from sim.levels.streams import server as streams_server
+from sim.levels.streams import standalone as streams
 from sim.scenarios import ScenarioFailed
 from sim.workloads.stream_writers import STEP_PLAN, STREAMS
 
@@ -34,7 +37,7 @@ class _ScriptedSeed(streams.Seed):
         await self.script
 
 
-class _ScriptedClusterSeed(streams_cluster.Seed):
+class _ScriptedClusterSeed(streams_group.Seed):
     script: Coroutine[Any, Any, None]
 
     async def story(self) -> None:
@@ -127,7 +130,7 @@ class StreamClusterHarness(StreamHarness):
     """The same with a group of three. `restart` is not available."""
 
     def _make_seed(self) -> Any:
-        seed = _ScriptedClusterSeed(0, streams_cluster.Options(frozenset(cluster.FAMILIES)))
+        seed = _ScriptedClusterSeed(0, streams_group.Options(frozenset(cluster.FAMILIES)))
         self.group = seed.group
         return seed
 

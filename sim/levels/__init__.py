@@ -9,6 +9,8 @@ A level is a module in this package that defines:
     MARKS       the coverage marks that a campaign of MARKS_SEEDS_MIN seeds must reach
     WORK        optional: counter -> minimum of its median over a campaign; 0 only reports it
     WORKLOADS   optional: the allowed values of `workload`
+
+A level that runs in a choice of modes is a package instead, with such a module for each mode.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from __future__ import annotations
 import importlib
 import pkgutil
 from dataclasses import fields
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
@@ -25,6 +28,7 @@ if TYPE_CHECKING:
 
 OPTION_NAMES = ("without", "events_max", "clients_max", "workload")
 """What a command line can ask of a level, and a failing seed can be shrunk by."""
+MODES = ("standalone", "group", "server")
 
 
 class Level(Protocol):
@@ -45,9 +49,31 @@ def names() -> list[str]:
     return sorted(module.name for module in pkgutil.iter_modules(__path__))
 
 
-def load(name: str) -> Any:
+def modes(name: str) -> list[str]:
+    """Return the modes that a level offers, the default first. Some levels offer no choice."""
+    return [mode for mode in MODES if Path(__path__[0], name, f"{mode}.py").is_file()]
+
+
+def combinations() -> list[tuple[str, str | None]]:
+    """Return every level in each of its modes, or with None if it has no choice of modes."""
+    return [(name, mode) for name in names() for mode in modes(name) or [None]]
+
+
+def choose_mode(name: str, mode: str | None) -> str | None:
+    """Return `mode`, or else the level's default mode if it has one."""
+    return mode or next(iter(modes(name)), None)
+
+
+def title(name: str, mode: str | None) -> str:
+    """Return how reports name a level in a mode."""
+    return name if mode is None else f"{name} ({mode})"
+
+
+def load(name: str, mode: str | None = None) -> Any:
     """Import a level: one of this package, or any module by its dotted name."""
-    return importlib.import_module(name if "." in name else f"{__name__}.{name}")
+    module = name if "." in name else f"{__name__}.{name}"
+    mode = choose_mode(name, mode)
+    return importlib.import_module(module if mode is None else f"{module}.{mode}")
 
 
 def option_names(level: Any) -> set[str]:

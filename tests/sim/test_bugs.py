@@ -21,6 +21,7 @@ from tests.support.unsupported import skipped_if_not_here
 
 BUGS = sim.bugs.names()
 CHECKERS = sim.bugs.names(checkers=True)
+LEVELS = sim.levels.combinations()
 TOY = Bug(
     name="toy",
     description="A toy.",
@@ -42,13 +43,17 @@ def g() -> int:
 """
 
 
+def level_of(bug: Bug) -> tuple[str, str | None]:
+    return bug.level, sim.levels.choose_mode(bug.level, bug.mode)
+
+
 @pytest.mark.parametrize("name", BUGS + CHECKERS)
 def test_every_bug_fits_the_product(name):
     bug = sim.bugs.load(name)
 
     sim.bug_injection.check_fits(bug)
     assert bug.scenario in sim.scenarios.names()
-    assert bug.level in sim.levels.names()
+    assert level_of(bug) in LEVELS
     assert bug.description.endswith(".")
 
 
@@ -60,12 +65,12 @@ def test_every_bug_of_a_checker_says_how_it_is_noticed(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", sim.levels.names())
-def test_a_level_runs_the_code_that_its_bugs_are_in(level):
-    code = f"import sys, sim.levels; sim.levels.load({level!r}); print(*sys.modules)"
+@pytest.mark.parametrize(("level", "mode"), LEVELS)
+def test_a_level_runs_the_code_that_its_bugs_are_in(level, mode):
+    code = f"import sys, sim.levels; sim.levels.load({level!r}, {mode!r}); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
 
-    bugs = [bug for bug in map(sim.bugs.load, BUGS) if bug.level == level]
+    bugs = [bug for bug in map(sim.bugs.load, BUGS) if level_of(bug) == (level, mode)]
     assert [bug.name for bug in bugs if bug.module not in loaded] == []
 
 
@@ -197,7 +202,7 @@ def test_a_timeout_does_not_notice_the_bug_of_a_checker(monkeypatch, noticed):
 @pytest.mark.real
 @pytest.mark.slow
 def test_a_seed_that_times_out_catches_only_a_bug_that_declares_a_hang(monkeypatch, tmp_path):
-    bug = sim.bugs.load("payload_hash_not_checked")
+    bug = replace(sim.bugs.load("payload_hash_not_checked"), level="odd.hanging")
     (tmp_path / "odd").mkdir()
     (tmp_path / "odd" / "hanging.py").write_text(
         f"import signal, sys, {bug.module}\n"
@@ -210,9 +215,8 @@ def test_a_seed_that_times_out_catches_only_a_bug_that_declares_a_hang(monkeypat
     monkeypatch.setattr(sim.bug_table, "SEED_S_MAX", 0.1)
 
     said = "3 seeds timed out, and the bug does not declare a hang"
-    assert seeds_to_catch(bug.name, "odd.hanging", 0, 100) == (None, said)
-    declare_hang(monkeypatch, bug)
-    assert seeds_to_catch(bug.name, "odd.hanging", 0, 100)[0] == 1
+    assert seeds_to_catch(bug, 0, 100) == (None, said)
+    assert seeds_to_catch(replace(bug, hangs="It loops for ever."), 0, 100)[0] == 1
 
 
 def sim_command(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -226,6 +230,7 @@ def sim_command(*arguments: str) -> subprocess.CompletedProcess[str]:
     [
         (("sim.bugs", "--only", "nobody"), "sim.bugs: there is no bug 'nobody'"),
         (("sim.bugs", "--level", "sky"), "--level sky: no such bug is of this level"),
+        (("sim.bugs", "--level", "byte", "--mode", "group"), "no such bug is of this mode"),
         (("sim.bugs", "--starts", "0"), "--jobs and --starts are at least 1, --seeds 0"),
         (("sim.bugs", "--jobs", "0", "--seeds", "0"), "--jobs and --starts are at least 1"),
         (("sim.bugs", "--canary", "no_gate", "--seeds", "0"), "--seeds is at least 1"),

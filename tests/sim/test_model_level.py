@@ -8,7 +8,8 @@ from collections import Counter
 
 import pytest
 
-from sim.levels import model, model_cluster
+from sim.levels.model import group as model_group
+from sim.levels.model import standalone as model
 from sim.model import coverage, workload
 
 SEEDS_MIN = 30
@@ -46,7 +47,7 @@ def test_fixed_seeds_are_clean_and_see_both_winners_of_every_race():
 
 @pytest.mark.slow
 def test_a_group_matches_the_model_across_failovers():
-    outcomes = [model_cluster.run_seed(seed) for seed in range(3)]
+    outcomes = [model_group.run_seed(seed) for seed in range(3)]
 
     assert [outcome.violations for outcome in outcomes] == [()] * 3
     assert sum(outcome.counters["reigns"] for outcome in outcomes) > len(outcomes)

@@ -10,11 +10,17 @@ from pathlib import Path
 import pytest
 
 from fusee.testing.world.outcome import SeedVerdict
-from sim.levels import fleets_server, model_server, pools, pools_cluster, pools_server, server
+from sim.levels import server
+from sim.levels.fleets import server as fleets_server
+from sim.levels.model import server as model_server
+from sim.levels.pools import group as pools_group
+from sim.levels.pools import server as pools_server
+from sim.levels.pools import standalone as pools
 
 TRACES = """
 import gc
-from sim.levels import model_server, server
+from sim.levels import server
+from sim.levels.model import server as model_server
 gc.disable()  # As in a campaign: a collection may make a run log an error that nothing awaited.
 print([level.run_seed(seed).trace_hash for level in (server, model_server) for seed in (1, 2)])
 """
@@ -41,7 +47,7 @@ def test_seeds_with_fleets_are_clean_and_move_open_runs():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", [pools, pools_server, pools_cluster])
+@pytest.mark.parametrize("level", [pools, pools_server, pools_group])
 def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
     outcomes = [level.run_seed(seed) for seed in range(10)]
 
@@ -53,7 +59,7 @@ def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
 
 @pytest.mark.slow
 def test_a_closing_replica_gives_a_new_primary_time_to_ask_for_its_outcome():
-    assert pools_cluster.run_seed(182).verdict is SeedVerdict.CLEAN
+    assert pools_group.run_seed(182).verdict is SeedVerdict.CLEAN
 
 
 @pytest.mark.slow

@@ -2,12 +2,14 @@
 
 import pytest
 
-from sim.levels import streams, streams_cluster, streams_server
+from sim.levels.streams import group as streams_group
+from sim.levels.streams import server as streams_server
+from sim.levels.streams import standalone as streams
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("level", [streams, streams_cluster, streams_server])
+@pytest.mark.parametrize("level", [streams, streams_group, streams_server])
 def test_a_seed_with_encryption_remote_steps_and_large_items_is_clean(level):
     outcome = level.run_seed(19)
 
@@ -22,7 +24,7 @@ def test_the_large_items_of_several_workers_fit_a_simulated_segment():
 
 
 def test_the_observer_learns_decided_batches_from_a_primary_with_a_gap():
-    assert streams_cluster.run_seed(719460912597).violations == ()
+    assert streams_group.run_seed(719460912597).violations == ()
 
 
 @pytest.mark.usefixtures("without_collections")

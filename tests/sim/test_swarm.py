@@ -176,18 +176,34 @@ def test_a_single_level_that_this_python_cannot_run_does_not_pass(capsys):
 
 
 def test_every_module_of_the_levels_gets_its_share_of_the_time_that_is_left(monkeypatch):
-    levels = sorted(path.stem for path in Path(sim.levels.__path__[0]).glob("[!_]*.py"))
-    shares: dict[str, float] = {}
+    folder = Path(sim.levels.__path__[0])
+    modules = {path.relative_to(folder).with_suffix("").parts for path in folder.rglob("[!_]*.py")}
+    shares: dict[tuple[str, ...], float] = {}
 
     def end_at_once(given):
-        shares[given.level] = given.minutes
+        shares[(given.level, given.mode) if given.mode else (given.level,)] = given.minutes
         return CLEAN, "clean"
 
     monkeypatch.setattr("sim.swarm.try_level", end_at_once)
 
     assert main(["--level", "all", "--seeds", "fresh", "--minutes", "600"]) == CLEAN
-    expected = {name: 600 / (len(levels) - done) for done, name in enumerate(levels)}
-    assert shares == pytest.approx(expected, rel=0.01)
+    assert set(shares) == modules
+    expected = [600 / (len(modules) - done) for done in range(len(modules))]
+    assert list(shares.values()) == pytest.approx(expected, rel=0.01)
+
+
+@pytest.mark.slow
+def test_the_command_that_a_failure_prints_runs_the_seed_in_the_same_mode(capsys, tmp_path):
+    once = ["--jobs=1", "--recheck=0", "--no-shrink"]
+    timing_out = ["--level=queues", "--mode=server", "--seeds=4", "--seed-seconds=0.001"]
+    assert main([*timing_out, *once]) == FAILED
+    (replay,) = re.findall(r"replay: python -m sim.swarm (.+)", capsys.readouterr().out)
+
+    assert main([*shlex.split(replay), *once, f"--json={tmp_path}/out.json"]) == CLEAN
+
+    summary = json.loads((tmp_path / "out.json").read_text())
+    assert summary["mode"] == "server"
+    assert summary["counters"]["grants"] > 0, "only a server grants leases"
 
 
 @pytest.mark.parametrize(
@@ -199,6 +215,9 @@ def test_every_module_of_the_levels_gets_its_share_of_the_time_that_is_left(monk
         ("--seeds 1 --level nothing", "--level nothing: there is"),
         ("--seeds fresh --level all", "has no end: say for how many --minutes"),
         ("--seeds 1 --level all --events 0", "--events needs one level, not --level all"),
+        ("--seeds 1 --level all --mode group", "--mode needs one level, not --level all"),
+        ("--seeds 1 --level byte --mode group", "--mode group: level byte has no --mode"),
+        ("--seeds 1 --level schedules --mode server", "level schedules has standalone, group"),
         ("--seeds 1 --without smoke", "level tiny has lost, rot, torn"),
         ("--seeds 1 --workload shop", "level tiny has ['clean', "),
         ("--seeds 1 --bug none", "there is no bug 'none'"),

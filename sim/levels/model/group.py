@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "model_cluster"
+NAME: Final = "model"
 LEFT_OUT: Final = frozenset(
     {"corrupt", "garbage", "lose-disk", "retention", "rot", GROWTH, STARVE, *MISHAPS}
 )

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from sim.cluster.fault_plan import AWAY
-from sim.levels import cluster, model_cluster
-from sim.levels.schedules_cluster import Options
+from sim.levels import cluster
+from sim.levels.model import group as model_group
+from sim.levels.schedules.group import Options
 from sim.model.upgrade import Upgrade
 from sim.workloads import streams
 from sim.workloads.interpreter import workflows
@@ -21,8 +22,8 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "streams_cluster"
-LEFT_OUT: Final = model_cluster.LEFT_OUT - {"lose-disk", "rot", "starve"}
+NAME: Final = "streams"
+LEFT_OUT: Final = model_group.LEFT_OUT - {"lose-disk", "rot", "starve"}
 FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *streams.FAMILIES)
 MARKS: Final = ("check:checkpoint", "store:exchanged")
 WORK: Final = {"items": 60, "restarts": 6, "read": 120, "reigns": 2}

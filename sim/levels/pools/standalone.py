@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sim.checkers.facts import TEST_KEY
 from sim.levels import full
-from sim.levels.model import LEFT_OUT
-from sim.levels.schedules import Options
+from sim.levels.model.standalone import LEFT_OUT
+from sim.levels.schedules.standalone import Options
 from sim.workloads import pools
 
 if TYPE_CHECKING:

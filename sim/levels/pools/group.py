@@ -14,8 +14,8 @@ from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
 from sim.cluster.fault_plan import FAULTS_S
 from sim.levels import cluster
-from sim.levels.model_cluster import LEFT_OUT
-from sim.levels.schedules_cluster import Options
+from sim.levels.model.group import LEFT_OUT
+from sim.levels.schedules.group import Options
 from sim.workloads import pools
 from sim.workloads.interpreter import workflows
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "pools_cluster"
+NAME: Final = "pools"
 FAMILIES: Final = tuple(one for one in cluster.FAMILIES if one not in LEFT_OUT)
 MARKS: Final = pools.MARKS
 WORK: Final = {"workflows": 8, "steps": 20, "reigns": 2}

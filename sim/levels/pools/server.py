@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import server
-from sim.levels.model_server import LEFT_OUT
+from sim.levels.model.server import LEFT_OUT
 from sim.levels.server import Options
 from sim.workloads import pools
 from sim.workloads.interpreter import workflows
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "pools_server"
+NAME: Final = "pools"
 FAMILIES: Final = tuple(one for one in server.FAMILIES if one not in LEFT_OUT)
 MARKS: Final = pools.MARKS
 WORK: Final = {"workflows": 8, "steps": 20, "grants": 5}

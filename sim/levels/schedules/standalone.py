@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import full
-from sim.levels.model import LEFT_OUT
+from sim.levels.model.standalone import LEFT_OUT
 from sim.workloads import schedules
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""The streams level: the full level with the workload of `sim.workloads.streams`."""
+"""The database level: the full level with the workload of `sim.workloads.database`."""
 
 from __future__ import annotations
 
@@ -6,19 +6,19 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import full
-from sim.levels.model import LEFT_OUT
-from sim.levels.schedules import Options
+from sim.levels.model.standalone import LEFT_OUT
+from sim.levels.schedules.standalone import Options
 from sim.model.upgrade import Upgrade
-from sim.workloads import streams
+from sim.workloads import database
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from fusee.testing.world.outcome import SeedOutcome
 
-NAME: Final = "streams"
-FAMILIES: Final = (*(name for name in full.FAMILIES if name not in LEFT_OUT), *streams.FAMILIES)
+NAME: Final = "database"
+FAMILIES: Final = (*(name for name in full.FAMILIES if name not in LEFT_OUT), *database.FAMILIES)
 MARKS: Final = ()
-WORK: Final = {"items": 150, "restarts": 15, "read": 300, "recoveries": 2}
+WORK: Final = {"workflows": 12, "steps": 30, "recoveries": 2}
 LIFE_S: Final = 20
 
 
@@ -26,22 +26,21 @@ class Seed(full.Seed):
     """One seed of this level."""
 
     def __init__(self, seed: int, options: Options) -> None:
-        self.workload = streams.StreamWorkload(seed, options.without, LIFE_S)
+        self.workload = database.DatabaseWorkload(seed, options.without)
         without, keys = options.without | LEFT_OUT, self.workload.keys
         super().__init__(seed, full.Options(without, options.events_max, keys=keys))
         self.world.settings = replace(self.world.settings, format_level=self.workload.first_level)
-        self.workload.enlarge_segments([self.world])
 
     def make_workflows(self) -> list[Workflow[Any, Any]]:
-        """Return the workflow that writes."""
-        return self.workload.workflows(self.service)
+        """Return the bank's workflows."""
+        return self.workload.bank.workflows
 
     def make_clients(self) -> list[Any]:
-        """Return the clients that start runs and read their streams."""
-        return self.workload.clients(self.world, self.ledger, Upgrade([self.world]))
+        """Return the clients that place orders."""
+        return self.workload.clients(self.world, self.ledger, Upgrade([self.world]), LIFE_S)
 
     def check_workload(self) -> None:
-        """Compare the durable entries with what was written."""
+        """Check the orders and their entries."""
         self.workload.check()
 
 
@@ -50,4 +49,5 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     lived = Seed(seed, options or Options())
     outcome = lived.run()
     lived.world.dismantle()
-    return lived.workload.with_counters(outcome)
+    lived.workload.bank.close()
+    return outcome

@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from sim.levels import queues_cluster, server
-from sim.levels.model_server import LEFT_OUT
+from fusee.base.format_levels import FormatLevel
+from sim.levels import server
+from sim.levels.model.server import LEFT_OUT
+from sim.levels.queues import group as queues_group
 from sim.levels.server import Options
 from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
@@ -14,13 +16,13 @@ from sim.workloads import queues
 if TYPE_CHECKING:
     from fusee.testing.world.outcome import SeedOutcome
 
-NAME: Final = "queues_server"
+NAME: Final = "queues"
 FAMILIES: Final = tuple(sorted({*server.FAMILIES, *queues.FAMILIES} - LEFT_OUT))
 MARKS: Final = ()
 WORK: Final = {"workflows": 15, "grants": 5}
 
 
-class Seed(server.Seed, queues_cluster.Seed):
+class Seed(server.Seed, queues_group.Seed):
     """One seed of this level: the machines of the server level, and the clients of queues."""
 
     def make_upgrade(self) -> Upgrade:

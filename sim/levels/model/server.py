@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from sim.levels import model_cluster, server
+from fusee.base.format_levels import FormatLevel
+from sim.levels import server
+from sim.levels.model import group as model_group
 from sim.levels.server import Options
 from sim.model import workload
 from sim.model.upgrade import Upgrade
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "model_server"
+NAME: Final = "model"
 LEFT_OUT: Final = frozenset({"retention", "stored-calls"})
 FAMILIES: Final = tuple(sorted({*server.FAMILIES, *workload.FAMILIES} - LEFT_OUT))
 MARKS: Final = (*server.LEASE_MARKS, "check:permits", "old:level-4", "old:level-5", "schedule:time")
@@ -28,7 +30,7 @@ class Seed(server.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         self.workload = workload.ModelWorkload(
-            seed, options.without, model_cluster.LONG_MS, lowest_level=4
+            seed, options.without, model_group.LONG_MS, lowest_level=4
         )
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, self.workload.keys, self.workload.first_level)
@@ -45,7 +47,7 @@ class Seed(server.Seed):
             self.callers,
             self.world.wall_us,
             self.options.clients_max,
-            model_cluster.PATIENCE_S,
+            model_group.PATIENCE_S,
             Upgrade(group.machines, operator, [group.client, *group.workers]),
             has_big=self.weather.has_big,
         )

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from sim.levels import full
-from sim.levels.model import LEFT_OUT
-from sim.levels.schedules import Options
+from sim.levels.model.standalone import LEFT_OUT
+from sim.levels.schedules.standalone import Options
 from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee.base.format_levels import NEWEST_LEVEL
 from sim.cluster.fault_plan import AWAY
 from sim.levels import cluster
-from sim.levels.model_cluster import LEFT_OUT
-from sim.levels.schedules_cluster import Options
+from sim.levels.model.group import LEFT_OUT
+from sim.levels.schedules.group import Options
 from sim.model.upgrade import Upgrade
 from sim.workloads import database
 from sim.workloads.interpreter import workflows
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "database_cluster"
+NAME: Final = "database"
 FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *database.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 6, "steps": 15, "reigns": 2}

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import cluster
-from sim.levels.model_cluster import LEFT_OUT
+from sim.levels.model.group import LEFT_OUT
 from sim.workloads import schedules
 from sim.workloads.interpreter import workflows
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "schedules_cluster"
+NAME: Final = "schedules"
 FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *schedules.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 15, "reigns": 2}

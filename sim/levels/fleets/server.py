@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from sim.server.faults import WorkerFaults
     from sim.workloads.interpreter import Service
 
-NAME: Final = "fleets_server"
+NAME: Final = "fleets"
 SCHEDULE: Final = "schedule"
 FAMILIES: Final = (*server.FAMILIES, *operator.FAMILIES, SCHEDULE)
 MARKS: Final = (

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee.base.format_levels import NEWEST_LEVEL
 from sim.cluster.fault_plan import AWAY
 from sim.levels import cluster
-from sim.levels.model_cluster import LEFT_OUT
-from sim.levels.schedules_cluster import Options
+from sim.levels.model.group import LEFT_OUT
+from sim.levels.schedules.group import Options
 from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
 from sim.workloads.interpreter import workflows
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
-NAME: Final = "queues_cluster"
+NAME: Final = "queues"
 FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *queues.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 15, "reigns": 2}

@@ -1,0 +1,1 @@
+"""The database level: orders in the application's database."""

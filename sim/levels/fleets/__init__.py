@@ -1,0 +1,1 @@
+"""The fleets level: workflows that move among fleets."""

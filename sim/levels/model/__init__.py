@@ -1,0 +1,1 @@
+"""The model level: generated programs, checked against a model of the semantics."""

@@ -1,0 +1,1 @@
+"""The pools level: steps in served pools."""

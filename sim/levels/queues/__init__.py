@@ -1,0 +1,1 @@
+"""The queues level: queues and debounced starts."""

@@ -1,0 +1,1 @@
+"""The schedules level: schedules and their edits."""

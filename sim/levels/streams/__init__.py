@@ -1,0 +1,1 @@
+"""The streams level: writers and readers of streams."""
