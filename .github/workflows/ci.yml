@@ -54,7 +54,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.15"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - uses: actions/setup-node@v5
         if: contains(matrix.tools, 'node')
         with:
@@ -96,7 +96,7 @@ jobs:
           cluster_name: fusee
           config: .github/kind.yml
           registry: true
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@v5
         if: matrix.stage == 'kubernetes'
       - name: Give the demo that cluster
         if: matrix.stage == 'kubernetes'
@@ -115,7 +115,7 @@ jobs:
           else
             .ci/run "$STAGE"
           fi
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: times-${{ matrix.stage }}
