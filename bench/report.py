@@ -31,18 +31,18 @@ SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
 RUNTIMES = {"typescript": "Node", "go": "Go", "java": "Java", "rust": "Rust"}
 """What runs each SDK. Its results have the version under this name, in lower case."""
 COMMANDS = {
-    "engines": 'make bench-engines ARGS="{}"',
+    "engines": 'make bench SUITE=engines ARGS="{}"',
     "queue_rates": "python -m bench.engines.queues {}",
     "agent_times": "python -m bench.engines.agents {}",
     "graph_times": "python -m bench.engines.graphs {}",
     "rival_shapes": "python -m bench.engines.shapes {}",
     **{name: f"python -m bench.engines.{name} {{}}" for name in RUNTIMES},
     "host_gains": "python -m bench.engines.host_gains {}",
-    "costs": 'make bench-costs ARGS="{}"',
-    "server": 'make bench-server ARGS="{}"',
+    "costs": 'make bench SUITE=costs ARGS="{}"',
+    "server": 'make bench SUITE=server ARGS="{}"',
     "placement": 'make bench-placement ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
-    "features": 'make bench-features ARGS="{}"',
+    "features": 'make bench SUITE=features ARGS="{}"',
     "ratios": 'make bench ARGS="--only ratios {}"',
     "shapes": 'make bench ARGS="--only shapes {}"',
     "zones": 'make bench ARGS="--only zones {}"',

@@ -1,6 +1,6 @@
 """Run TLC on every model, and on every model with one rule removed.
 
-    python -m tla.check [MODEL...]              what `make tla` runs
+    python -m tla.check [MODEL...]              what `.ci/run tla` runs
     python -m tla.check --nightly [MODEL...]    larger bounds; takes hours
 
 Each model must satisfy its properties, and TLC must find a counterexample for each of its bugs.

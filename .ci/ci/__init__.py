@@ -2,6 +2,7 @@
 
 stage       what a stage is, and how its patterns match files
 stages      the table of stages
+commands    the commands of the stages
 changes     asks git for the files and their changes
 plan        chooses and orders the stages of one run
 inputs      finds the files that a stage imports, runs or reads

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 from ci.changes import GitError, find_change
 from ci.execution import run_stages
 from ci.plan import find_covering, order_by_priority
-from ci.stages import ALWAYS, SETUP, STAGES
+from ci.stages import ALWAYS, ON_REQUEST, SETUP, STAGES
 
 if TYPE_CHECKING:
     from ci.stage import Stage
 
 MINUTES_MAX = 55.0
 """A run must end within an hour, even if its last stage first has to install or compile a lot."""
-BY_NAME = {stage.name: stage for stage in (SETUP, *STAGES)}
+BY_NAME = {stage.name: stage for stage in (SETUP, *STAGES, *ON_REQUEST)}
 
 
 def main() -> int:
@@ -38,7 +38,8 @@ def main() -> int:
         print(json.dumps([{"stage": one.name, "tools": one.tools.split()} for one in stages[1:]]))
         return 0
     for stage in stages:
-        print(f"{stage.name:<20} {stage.minutes:4.1f} min  {stage.command}")
+        command = stage.command.replace("\n", "\n" + " " * 31) if options.list else ""
+        print(f"{stage.name:<20} {stage.minutes:4.1f} min  {command}".rstrip())
     return 0 if options.list or run_stages(stages, required, minutes) else 1
 
 
@@ -80,7 +81,9 @@ def _create_parser() -> argparse.ArgumentParser:
         default=MINUTES_MAX,
         help="start no covering stage that might end after this time (default: %(default).0f)",
     )
-    parser.add_argument("--list", action="store_true", help="print the stages, and run none")
+    parser.add_argument(
+        "--list", action="store_true", help="print the stages with their commands, and run none"
+    )
     parser.add_argument("--matrix", action="store_true", help="print them as a matrix for GitHub")
     return parser
 

@@ -107,6 +107,9 @@ def _run(stage: Stage) -> Result:
     reports = find_reports()
     # .ci/missing and tests/support/durations.py read these.
     variables = os.environ | {"CI_NEEDS_ALL_TOOLS": "1", "CI_TEST_TIMES": str(times)}
+    variables["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"
+    # Without cached bytecode, each of the thousand processes that the tests start compiles anew.
+    variables.pop("PYTHONDONTWRITEBYTECODE", None)
     for name in ("MAKEFLAGS", "MAKELEVEL", "MFLAGS"):  # `make check` runs a stage as CI does.
         variables.pop(name, None)
     started = time.monotonic()

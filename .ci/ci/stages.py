@@ -2,83 +2,61 @@
 
 from __future__ import annotations
 
-from ci.changes import LAST_RELEASE
+from ci.commands import go, java, packages, python, rust, sdks, simulator, typescript
+from ci.commands.python import ADDON_TESTS, COMPAT_TESTS, ENGINE_TESTS, PURE_TESTS
+from ci.commands.shell import PYTEST, PYTHON, SERIAL_PYTEST, WORKERS, below, in_order
 from ci.stage import Stage
-
-
-def _below(folder: str, names: str) -> str:
-    return " ".join(f"{folder}/{name}" for name in names.split())
-
 
 _PAGES = "*.md docs"
 _BOTH_SIDES = "bench cluster examples go java protocol rust typescript"
-_REPLAY = _below("fusee", "base engine journal loop sdk") + " tests/embed"
-_DURABILITY = _below("fusee", "io log node store vr wire")
-_SIMULATED = f"sim tests/sim {_DURABILITY} " + _below(
+_REPLAY = below("fusee", "base engine journal loop sdk") + " tests/embed"
+_DURABILITY = below("fusee", "io log node store vr wire")
+_SIMULATED = f"sim tests/sim {_DURABILITY} " + below(
     "fusee", "api archive client engine journal replay runtime server testing worker"
 )
 _SIMULATOR = "fusee sim"
 _INTERPRETER = "fusee/loop fusee/record fusee/sdk tests/loop tests/record"
 _LOOPS = f"{_INTERPRETER} fusee/embed fusee/executor fusee/io fusee/runtime"
 _HOSTED = "conformance fusee/host fusee/step_worker fusee/web/api protocol"
-_PUBLIC = "tests/support/release.py tests/compat/targets.mk"
-_STARTER = "java/spring-boot-starter"
-_MAVEN = "java examples/pom.xml examples/*/pom.xml"
-_CARGO = "rust examples/Cargo.* examples/rust_shop examples/*/rust"
+_PUBLIC = "tests/support/release.py tests/compat/targets.mk .ci/ci/commands/sdks.py"
+_MAVEN = "java .ci/maven-examples .ci/ci/commands/java.py examples/pom.xml examples/*/pom.xml"
+_CARGO = "rust .ci/ci/commands/rust.py examples/Cargo.* examples/rust_shop examples/*/rust"
 _TYPESCRIPT_PAGES = "docs/languages/typescript*.md docs/reference/ai-sdk.md"
 _SDK_PAGES = (
     f"docs/languages/go.md docs/languages/java.md docs/languages/rust.md {_TYPESCRIPT_PAGES}"
 )
 _SPRING_PAGE = "docs/integrate/spring-boot.md"
-_ENGINE_TESTS = _below(
-    "tests",
-    "across_workers admin agents api cli client embed encryption engine executor loop offline"
-    " runtime sdk store worker",
-)
-_ADDON_TESTS = _below(
-    "tests", "admin agents archive bench cli cluster integrations metrics offline telemetry web"
-)
 _OWN_STAGES = "!tests/compat !tests/sim !tests/*_checks.py"
 """The tests that only stages of their own run."""
 
 _GO, _JAVA, _ALL_SDKS = "go cc", "java maven", "node go cc java maven rust"
 _BROWSER = "chromium nginx"
 _POSTGRESQL = "postgresql .venv-conda-postgresql/* .venv-pgbouncer"
-_ONE_KILL = "CONFORMANCE_ONE_KILL=1"
+_ONE_KILL = "export CONFORMANCE_ONE_KILL=1"
 """Each SDK's slow stage checks all kill points of the conformance suite."""
 _SDK_TOOLS = {"typescript": "node", "go": _GO, "java": _JAVA, "rust": "rust cc"}
 
 
 def _api(sdk: str, minutes: float, reads: str = "") -> Stage:
     paths = f"{sdk} {_PUBLIC} tests/compat/api"
-    return Stage(f"api-{sdk}", minutes, f"make test-api-{sdk}", paths, reads, _SDK_TOOLS[sdk])
-
-
-def _released_sdks(name: str, minutes: float, releases: str) -> Stage:
-    command = f"make test-released-sdks RELEASES='{releases}'"
-    paths = f"{_HOSTED} tests/compat/sdk_checks.py"
-    return Stage(name, minutes, command, paths, "typescript/package*.json", _ALL_SDKS)
+    return Stage(f"api-{sdk}", minutes, sdks.compare_api(sdk), paths, reads, _SDK_TOOLS[sdk])
 
 
 def _libraries(sdk: str, minutes: float) -> Stage:
     return Stage(
         f"{sdk}-libraries",
         minutes,
-        f"make test-{sdk}-libraries",
+        sdks.check_libraries(sdk),
         f"{sdk} tests/integrations/sdk_checks.py",
         "fusee bench .ci/postgresql .ci/pgbouncer",
         f"{_SDK_TOOLS[sdk]} {_POSTGRESQL}",
     )
 
 
-def _loops(part: str, minutes: float) -> Stage:
+def _loops(part: str, minutes: float, command: str) -> Stage:
+    tests = f"{ENGINE_TESTS} {python.LOOP_ENGINE_TESTS} {python.LOOP_SYSTEM_TESTS}"
     return Stage(
-        f"loops-{part}",
-        minutes,
-        f"make test-loops-{part}",
-        _LOOPS,
-        f"{_ENGINE_TESTS} {_PAGES} cluster/deploy/prometheus "
-        + _below("tests", "compat io node telemetry test_loop_option.py"),
+        f"loops-{part}", minutes, command, _LOOPS, f"{tests} {_PAGES} cluster/deploy/prometheus"
     )
 
 
@@ -100,7 +78,7 @@ _REAL_PROCESSES = (
     Stage(
         "processes",
         6.0,
-        "make test-real",
+        python.PROCESSES,
         f"fusee tests {_OWN_STAGES} bench cluster/crashtest cluster/local conformance examples"
         " Makefile .ci/ci .ci/run .ci/setup .ci/missing .ci/chromium .ci/nginx"
         " .ci/*-python !examples/*_shop !examples/manual",
@@ -110,55 +88,60 @@ _REAL_PROCESSES = (
 )
 
 _COMPATIBILITY = (
-    Stage("compat", 2.3, "make test-compat-quick", "fusee tests/compat tests/agents/journals"),
+    Stage("compat", 4.0, f"{PYTEST} {COMPAT_TESTS}", f"fusee {COMPAT_TESTS}"),
     Stage(
-        "api-python", 0.5, "make test-api-python", f"fusee {_PUBLIC} tests/compat/api", "docs/api"
+        "api-python",
+        0.5,
+        sdks.compare_api("python"),
+        f"fusee {_PUBLIC} tests/compat/api",
+        "docs/api",
     ),
     _api("typescript", 0.5, "examples/typescript_shop"),
     _api("go", 0.5),
     _api("java", 1.0),
     _api("rust", 6.0),
     Stage(
-        "older-releases",
-        2.5,
-        "make test-compat-slow",
-        f"tests/compat tests/agents/journals fusee/record fusee/server fusee/worker {_DURABILITY}",
+        "released-sdks",
+        5.0,
+        sdks.RELEASED,
+        f"{_HOSTED} tests/compat/sdk_checks.py",
+        "typescript/package*.json",
+        _ALL_SDKS,
     ),
-    _released_sdks("released-sdks", 5.0, LAST_RELEASE),
-    _released_sdks("older-sdks", 10.0, f"not {LAST_RELEASE}"),
 )
 
 _PARTS = (
     Stage(
         "addons",
         4.4,
-        "make test-addons",
-        f"fusee {_ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py"
+        python.ADDONS,
+        f"fusee {ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py"
         " cluster/deploy/grafana cluster/deploy/prometheus",
         f"{_PAGES} {_BOTH_SIDES}",
         "cc",
     ),
-    Stage("fixed-seeds", 2.7, "make sim-quick", _SIMULATOR),
+    Stage("fixed-seeds", 2.7, simulator.campaigns("all --seeds 1000:1002"), _SIMULATOR),
     Stage(
         "typescript",
         5.5,
-        f"make test-typescript {_ONE_KILL}",
-        f"typescript examples/typescript_shop examples/manual/typescript {_HOSTED}",
+        in_order(_ONE_KILL, typescript.QUICK),
+        "typescript .ci/ci/commands/typescript.py examples/typescript_shop"
+        f" examples/manual/typescript {_HOSTED}",
         _TYPESCRIPT_PAGES,
         "node",
     ),
     Stage(
         "go",
         3.5,
-        f"make test-go {_ONE_KILL}",
-        f"go examples/go_shop examples/*/go {_HOSTED}",
+        in_order(_ONE_KILL, go.QUICK),
+        f"go .ci/ci/commands/go.py examples/go_shop examples/*/go {_HOSTED}",
         "docs/languages/go.md",
         _GO,
     ),
     Stage(
         "java",
         3.5,
-        f"make test-java {_ONE_KILL}",
+        in_order(_ONE_KILL, java.QUICK),
         f"{_MAVEN} examples/manual/java {_HOSTED}",
         "docs/languages/java.md",
         _JAVA,
@@ -166,7 +149,7 @@ _PARTS = (
     Stage(
         "rust",
         2.3,
-        f"make test-rust {_ONE_KILL}",
+        in_order(_ONE_KILL, rust.QUICK),
         f"{_CARGO} tests/rust {_HOSTED}",
         "docs/languages/rust.md",
         "rust cc",
@@ -177,7 +160,7 @@ _MANUAL = (
     Stage(
         "manual",
         1.0,
-        "make test-manual",
+        python.MANUAL,
         f"{_PAGES} mkdocs.yml examples/manual fusee/embed fusee/sdk fusee/testing bench/results",
         "*",
         ".venv-docs",
@@ -185,30 +168,28 @@ _MANUAL = (
     Stage(
         "manual-python",
         2.5,
-        "make test-manual-python",
+        f"{PYTEST} -m 'manual and (slow or real)'",
         "fusee examples/manual/python README.md docs/*.md !docs/internals/*.md !docs/start/*.md"
         f" !{_SPRING_PAGE} {' '.join(f'!{page}' for page in _SDK_PAGES.split())} "
-        + _below("tests", "examples integrations manual testing web support"),
+        + below("tests", "examples integrations manual testing web support"),
         "*",
         f"curl {_BROWSER}",
     ),
     Stage(
         "manual-typescript",
         1.5,
-        "make test-manual-typescript",
+        typescript.MANUAL,
         _TYPESCRIPT_PAGES,
         "fusee typescript examples/manual/typescript docs/start/quickstart.md",
         "node",
     ),
-    Stage("manual-go", 0.7, "make test-manual-go", "docs/languages/go.md", "fusee go", _GO),
-    Stage(
-        "manual-java", 0.7, "make test-manual-java", "docs/languages/java.md", "fusee java", _JAVA
-    ),
-    Stage("manual-rust", 0.1, "make test-manual-rust", "docs/languages/rust.md", "rust tests/rust"),
+    Stage("manual-go", 0.7, go.MANUAL, "docs/languages/go.md", "fusee go", _GO),
+    Stage("manual-java", 0.7, java.MANUAL, "docs/languages/java.md", "fusee java", _JAVA),
+    Stage("manual-rust", 0.1, rust.MANUAL, "docs/languages/rust.md", "rust tests/rust"),
     Stage(
         "start",
         4.0,
-        "make test-start",
+        f"{SERIAL_PYTEST} -n 2 tests/manual/start_checks.py",
         "docs/start/*.md tests/manual examples/manual",
         f"fusee {_BOTH_SIDES} README.md bundle",
         _ALL_SDKS,
@@ -216,49 +197,48 @@ _MANUAL = (
 )
 
 _ENGINE = (
-    Stage("eviction", 0.4, "make test-evict", _REPLAY),
-    Stage("server", 0.5, "make test-server", "fusee/client fusee/server fusee/worker tests/embed"),
-    Stage("levels", 0.6, "make test-levels", _REPLAY, "tests/test_run_level_option.py"),
-    Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
-    Stage("bugs", 3.7, "make test-bugs", _SIMULATOR, "tests/sim"),
+    Stage("eviction", 0.4, python.EVICTION, _REPLAY),
+    Stage("server", 0.5, python.SERVER, "fusee/client fusee/server fusee/worker tests/embed"),
+    Stage("levels", 0.6, python.LEVELS, _REPLAY, "tests/test_run_level_option.py"),
+    Stage("scenarios", 2.0, simulator.SCENARIOS, _SIMULATED),
+    Stage("bugs", 3.7, simulator.BUGS, _SIMULATOR, "tests/sim"),
     Stage(
         "slow-engine",
         6.4,
-        "make test-slow-engine",
-        f"{_REPLAY} {_ENGINE_TESTS} "
-        + _below("fusee", "cli embed executor replay runtime server step_worker store worker"),
+        python.SLOW_ENGINE,
+        f"{_REPLAY} {ENGINE_TESTS} "
+        + below("fusee", "cli embed executor replay runtime server step_worker store worker"),
     ),
     Stage(
         "slow-system",
         6.5,
-        "make test-slow-system",
+        python.SLOW_SYSTEM,
         f"{_DURABILITY} fusee/archive fusee/cli fusee/host fusee/web bench cluster/crashtest"
-        f" cluster/local conformance examples/*.py tests {_OWN_STAGES} "
-        + " ".join(f"!{folder}" for folder in _ENGINE_TESTS.split()),
+        f" cluster/local conformance examples/*.py .ci/collector tests {_OWN_STAGES} "
+        + " ".join(f"!{folder}" for folder in ENGINE_TESTS.split()),
         f"{_PAGES} {_BOTH_SIDES}",
-        f"cc node strace {_BROWSER}",
+        f"cc node strace {_BROWSER} .venv-collector",
     ),
     Stage(
         "simulator",
         4.2,
-        "make test-sim-slow",
-        f"{_SIMULATED} fusee/lint fusee/record fusee/search "
-        + _below("tests", "base journal lint log programs record search testing vr wire"),
+        simulator.SLOW,
+        f"{_SIMULATED} fusee/lint fusee/record fusee/search {PURE_TESTS}",
         f"{_PAGES} examples tla tests/test_*.py",
         "java",
     ),
-    Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED, is_repeatable=False),
-    Stage("more-seeds", 2.7, "make sim-quick SEEDS=1002:1004", _SIMULATED),
-    Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
-    Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
-    Stage("tla", 4.0, "make tla", "tla fusee/log fusee/vr", tools="java"),
+    Stage("fresh-seeds", 2.6, simulator.FRESH_SEEDS, _SIMULATED, is_repeatable=False),
+    Stage("more-seeds", 2.7, simulator.campaigns("all --seeds 1002:1004"), _SIMULATED),
+    Stage("group-seeds", 5.0, simulator.GROUP_SEEDS, _SIMULATED),
+    Stage("feature-seeds", 4.7, simulator.FEATURE_SEEDS, f"{_REPLAY} fusee/integrations sim"),
+    Stage("tla", 4.0, simulator.TLA, "tla fusee/log fusee/vr", tools="java"),
 )
 
 _INTEGRATIONS = (
     Stage(
         "postgresql",
         4.0,
-        "make test-postgresql",
+        f".ci/postgresql {PYTHON} {WORKERS} tests/integrations",
         "fusee/integrations tests/integrations .ci/postgresql .ci/pgbouncer",
         "bench docs/reference/database.md examples/ledger",
         _POSTGRESQL,
@@ -266,7 +246,7 @@ _INTEGRATIONS = (
     Stage(
         "manual-recipes",
         1.5,
-        "make test-recipes",
+        f".ci/recipes {PYTHON} {WORKERS}",
         "docs/integrate/recipes.md tests/manual/recipes .ci/recipes",
         "*",
         "micromamba .venv-conda-redis .venv-conda-minio",
@@ -274,7 +254,7 @@ _INTEGRATIONS = (
     Stage(
         "ai-chat",
         1.0,
-        "make test-ai-chat",
+        typescript.AI_CHAT,
         "examples/ai_chat typescript/src tests/examples/ai_chat_checks.py",
         _HOSTED,
         "node chromium",
@@ -282,16 +262,16 @@ _INTEGRATIONS = (
     Stage(
         "djangos",
         2.0,
-        "make test-djangos",
+        python.DJANGOS,
         "fusee/integrations/django .ci/djangos "
-        + _below("tests/integrations", "*django*.py tasks_project wagtail_checks.py"),
+        + below("tests/integrations", "*django*.py tasks_project wagtail_checks.py"),
         "fusee bench .ci/postgresql .ci/pgbouncer",
         f"{_POSTGRESQL} .venv-wagtail .venv-django-5",
     ),
     Stage(
         "s3",
         0.6,
-        "make test-s3",
+        f".ci/s3 {PYTHON}",
         "fusee/archive tests/archive .ci/s3",
         tools="s3 .venv-conda-minio .venv-moto",
     ),
@@ -306,7 +286,7 @@ _INTEGRATIONS = (
     Stage(
         "helm",
         1.0,
-        "make test-helm",
+        ".ci/helm",
         "cluster/deploy/helm cluster/deploy/prometheus cluster/deploy/grafana tests/helm .ci/helm"
         " docs/run/kubernetes.md",
         "docs/reference/metrics.md",
@@ -315,7 +295,7 @@ _INTEGRATIONS = (
     Stage(
         "ansible",
         3.7,
-        "make test-ansible",
+        python.ANSIBLE,
         "ansible cluster/deploy/compose cluster/deploy/kubernetes examples/shop",
         "fusee docs/reference/metrics.md README.md ansible/*.md bundle/description.py",
         ".venv-ansible",
@@ -332,15 +312,15 @@ _INTEGRATIONS = (
         2.0,
         "make demo-cluster demo-server demo-agent demo-typescript demo-go",
         "cluster/local go typescript fusee/host fusee/node fusee/server fusee/worker "
-        + _below("examples", "agent checkout go_shop shop typescript_shop"),
+        + below("examples", "agent checkout go_shop shop typescript_shop"),
         tools="node go",
     ),
     Stage(
         "fleets",
         2.0,
-        "make test-demo-fleets",
+        in_order("make demo-fleets", f"{SERIAL_PYTEST} tests/cluster/fleets_demo_checks.py"),
         "cluster/local tests/cluster/fleets_demo_checks.py examples/typescript_shop "
-        + _below("fusee", "cli/fleet.py executor server step_worker worker"),
+        + below("fusee", "cli/fleet.py executor server step_worker worker"),
         "fusee typescript examples/checkout",
         "node",
     ),
@@ -350,7 +330,7 @@ _SDKS = (
     Stage(
         "typescript-slow",
         4.0,
-        "make test-typescript-slow",
+        typescript.SLOW,
         f"typescript tests/*/typescript_*checks.py {_HOSTED}",
         f"{_TYPESCRIPT_PAGES} examples/typescript_shop examples/manual/typescript",
         "node",
@@ -358,7 +338,7 @@ _SDKS = (
     Stage(
         "node-frameworks",
         1.4,
-        "make test-typescript-frameworks",
+        typescript.FRAMEWORKS,
         "typescript docs/languages/typescript-tools.md",
         f"fusee {_TYPESCRIPT_PAGES} examples/manual/typescript",
         "node",
@@ -366,15 +346,16 @@ _SDKS = (
     Stage(
         "go-slow",
         4.0,
-        "make test-go-slow",
-        f"go examples/go_shop examples/*/go tests/*/go_*checks.py bench/engines {_HOSTED}",
+        go.SLOW,
+        f"go .ci/ci/commands/go.py examples/go_shop examples/*/go"
+        f" tests/*/go_*checks.py bench/engines {_HOSTED}",
         "docs/languages/go.md",
         _GO,
     ),
     Stage(
         "java-slow",
         5.0,
-        "make test-java-slow",
+        java.SLOW,
         f"java tests/bench/java_checks.py bench/engines {_HOSTED}",
         f"{_MAVEN} docs/languages/java.md",
         _JAVA,
@@ -382,7 +363,7 @@ _SDKS = (
     Stage(
         "java-spring",
         1.5,
-        "make test-java-spring",
+        java.SPRING,
         f"java fusee/host {_SPRING_PAGE}",
         _MAVEN,
         _JAVA,
@@ -390,7 +371,7 @@ _SDKS = (
     Stage(
         "rust-slow",
         6.0,
-        "make test-rust-slow",
+        rust.SLOW,
         f"rust tests/rust tests/bench/rust_checks.py bench/engines {_HOSTED}",
         tools="rust cc",
     ),
@@ -401,7 +382,7 @@ _SDKS = (
     Stage(
         "sdk-examples",
         4.0,
-        "make test-sdk-examples",
+        sdks.EXAMPLES,
         f"{_MAVEN} {_CARGO} examples/five_languages examples/java_shop",
         "go typescript",
         _ALL_SDKS,
@@ -409,7 +390,7 @@ _SDKS = (
     Stage(
         "sdk-demos",
         5.0,
-        "make test-sdk-demos",
+        sdks.DEMOS,
         f"{_MAVEN} {_CARGO} examples/java_shop cluster/local fusee/host"
         " tests/cluster/java_demo_checks.py tests/cluster/rust_demo_checks.py",
         "examples/five_languages",
@@ -418,13 +399,13 @@ _SDKS = (
 )
 
 _PLATFORMS = (
-    Stage("traced", 0.5, "make test-traced", _INTERPRETER, "tests/embed tests/testing"),
-    _loops("engine", 4.5),
-    _loops("system", 5.5),
+    Stage("traced", 0.5, python.TRACED, _INTERPRETER, "tests/embed tests/testing"),
+    _loops("engine", 4.5, python.LOOPS_ENGINE),
+    _loops("system", 5.5, python.LOOPS_SYSTEM),
     Stage(
         "native",
         2.0,
-        "make test-native",
+        f".ci/native {PYTHON} ${{NATIVE_MINUTES:-0.3}}",
         "fusee/record/codec tests/record bundle/native.py .ci/native",
         "fusee pyproject.toml",
         "cc .venv-oldest-pydantic",
@@ -432,7 +413,7 @@ _PLATFORMS = (
     Stage(
         "floors",
         5.4,
-        "make test-core-floors",
+        f".ci/floors {PYTHON} {WORKERS}",
         "pyproject.toml .ci/floors fusee/store",
         f"tests {_PAGES} cluster/deploy/prometheus examples",
         "cc micromamba .venv-floors .venv-conda-sqlite-*",
@@ -440,14 +421,14 @@ _PLATFORMS = (
     Stage(
         "agent-floors",
         2.9,
-        "make test-agent-floors",
+        f".ci/agent-floors {PYTHON} {WORKERS}",
         "pyproject.toml .ci/agent-floors fusee/integrations tests/agents",
         tools=".venv-agent-floors",
     ),
     Stage(
         "newest-agents",
         1.5,
-        "make test-newest-agents",
+        f".ci/newest-agents {PYTHON} {WORKERS}",
         ".ci/newest-agents fusee/integrations/frameworks.py",
         "tests/agents",
         is_repeatable=False,
@@ -455,7 +436,7 @@ _PLATFORMS = (
     Stage(
         "chat-model",
         3.0,
-        "make test-chat-model",
+        typescript.CHAT_MODEL,
         "tests/chat_model .ci/chat-model",
         "fusee typescript",
         "node micromamba .venv-chat-model .venv-conda-llama-*",
@@ -464,9 +445,9 @@ _PLATFORMS = (
     Stage(
         "bundle",
         9.0,
-        "make test-bundle",
+        packages.BUNDLE,
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
-        f" go/internal/host java/pom.xml rust/Cargo.toml {_STARTER}"
+        f" go/internal/host java/pom.xml rust/Cargo.toml {java.STARTER}"
         " java/src/main/java/fusee/Bundle.java",
         f"fusee {_BOTH_SIDES} {_PAGES}",
         f"{_ALL_SDKS} micromamba openssl",
@@ -474,7 +455,7 @@ _PLATFORMS = (
     Stage(
         "bundle-arm",
         7.0,
-        "make test-bundle-arm",
+        packages.BUNDLE_ARM,
         "bundle tests/bundle",
         f"fusee {_BOTH_SIDES} {_PAGES}",
         f"{_ALL_SDKS} micromamba openssl",
@@ -482,7 +463,7 @@ _PLATFORMS = (
     Stage(
         "linearizable",
         6.0,
-        ".ci/linearizable",
+        in_order(go.LINEARIZABILITY_CHECKER, ".ci/linearizable"),
         "cluster/lab cluster/linearizable .ci/linearizable",
         tools="go root",
     ),
@@ -497,7 +478,7 @@ _PLATFORMS = (
     Stage(
         "rename",
         25.0,
-        "make test-rename",
+        f"{SERIAL_PYTEST} tests/bundle/rename_checks.py",
         "bundle/rename.py bundle/replacements.py bundle/tag.py tests/bundle/rename_checks.py",
         "*",
         f"{_ALL_SDKS} micromamba openssl",
@@ -522,3 +503,17 @@ STAGES = (
     *_SDKS,
     *_PLATFORMS,
 )
+
+ON_REQUEST = (
+    Stage("eviction-all", 10.0, python.EVICTION_ALL, ""),
+    Stage("levels-all", 15.0, python.LEVELS_ALL, ""),
+    Stage("sim-groups", 35.0, simulator.FRESH_GROUPS, "", is_repeatable=False),
+    Stage("sim-model", 20.0, simulator.FRESH_MODEL, "", is_repeatable=False),
+    Stage("sim-files", 10.0, simulator.FRESH_FILES, "", is_repeatable=False),
+    Stage("fuzz-host", 10.0, python.FUZZ_HOST, "", is_repeatable=False),
+    Stage("tla-nightly", 240.0, simulator.TLA_NIGHTLY, "", tools="java"),
+)
+"""These run only by name. They take long, or may find a bug that is unrelated to the change.
+
+The times of those without a limit of their own are estimates.
+"""

@@ -35,12 +35,12 @@ PROGRAMS = {
 }
 """The command that prints each program's version. If it fails, the program is missing."""
 
-COMMON = "system .venv .venv/optimized .venv-releases"
+COMMON = "system .venv .venv/optimized"
 """The tools of every stage."""
 
 VARIABLES = (
     *("ARGS", "CONFORMANCE_ONE_KILL", "MODELS", "POSTGRESQL_FROM", "PYTEST_ADDOPTS", "PYTHON"),
-    *("PYTHONPATH", "SEEDS"),
+    *("NATIVE_MINUTES", "PYTHONPATH"),
 )
 """The variables of the environment that change what a stage checks."""
 

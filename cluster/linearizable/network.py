@@ -25,7 +25,7 @@ _CHAIN = "ip faults forward"
 def become_router() -> None:
     """Forward packets. Raises `DemoFailed` unless the namespaces are new, and so lead nowhere."""
     is_new = os.getpid() == 1 and not any(json.loads(run("ip", "-json", "link", "show", "up")))
-    require(is_new, "the session must run in its own namespaces: make test-linearizable")
+    require(is_new, "the session must run in its own namespaces: .ci/run linearizable")
     run("ip", "link", "set", "lo", "up")
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")  # Each namespace has its own value.
     run(

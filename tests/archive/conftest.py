@@ -62,7 +62,7 @@ def s3_endpoint(tmp_path_factory):
     """The URL of MinIO, or else of moto, with a bucket named "backups"."""
     program = os.environ.get("S3_SERVER")
     if not program:
-        pytest.skip("`make test-s3` runs it, with minio or moto_server named in S3_SERVER")
+        pytest.skip("`.ci/run s3` runs it, with minio or moto_server named in S3_SERVER")
     (port,) = free_ports(1)
     home = tmp_path_factory.mktemp("s3")
     variables = {"PATH": os.environ["PATH"], "HOME": str(home)}

@@ -1,4 +1,4 @@
-"""Smoke tests of the benchmark's program for Fusee in Go. `make test-go-slow` runs them."""
+"""Smoke tests of the benchmark's program for Fusee in Go. `.ci/run go-slow` runs them."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Smoke tests of the benchmark's program for Fusee in Java. `make test-java-slow` runs them."""
+"""Smoke tests of the benchmark's program for Fusee in Java. `.ci/run java-slow` runs them."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Smoke tests and lints of the benchmark's programs in Rust. `make test-rust-slow` runs them."""
+"""Smoke tests and lints of the benchmark's programs in Rust. `.ci/run rust-slow` runs them."""
 
 import pytest
 

@@ -213,7 +213,8 @@ def test_a_section_without_results_says_how_to_measure_them(tmp_path: Path) -> N
     save_engines(tmp_path)
 
     assert (
-        'run `make bench-costs ARGS="--json bench/results/costs.json"`' in rewrite(tmp_path)[PAGE]
+        'run `make bench SUITE=costs ARGS="--json bench/results/costs.json"`'
+        in rewrite(tmp_path)[PAGE]
     )
 
 

@@ -22,7 +22,7 @@ def target():
 @pytest.fixture(scope="session")
 def archive(target):
     path = ROOT / "dist" / target.archive(__version__)
-    assert path.exists(), "run `make test-bundle`, which builds the bundle"
+    assert path.exists(), "run `.ci/run bundle`, which builds the bundle"
     return path
 
 

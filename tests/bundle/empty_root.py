@@ -23,7 +23,7 @@ QEMU = ROOT / ".venv-conda-qemu-execve-aarch64-10.2.2/bin/qemu-execve-aarch64"
 """With QEMU_EXECVE, this build also runs each program that its guest executes. An ordinary qemu
 leaves that to the kernel, which would need a handler in binfmt_misc."""
 OLD_GLIBC = {"x64": "2.17", "arm64": "2.28"}
-"""The oldest glibc of conda-forge that each target supports. The Makefile installs them."""
+"""The oldest glibc of conda-forge that each target supports. The stages install them."""
 
 # Each program replaces itself with the next, so the process of the test becomes Fusee's.
 _ENTER = """

@@ -106,8 +106,9 @@ def test_go_gets_the_modules_of_dist_through_the_tags(released, tmp_path):
 @pytest.mark.parametrize(
     "command",
     [
-        "make lint go-vet",
-        "make test-start",
+        "make lint",
+        """bash -c "$(cd .ci && python3 -c 'import ci.commands.go as go; print(go.VET)')\"""",
+        "MAKEFLAGS= .venv/bin/pytest -n 2 tests/manual/start_checks.py",
         ".venv/bin/pytest tests/test_docs.py tests/bundle",
         ".venv-ansible/bin/pytest ansible/tests/test_plugins.py",
         # These build older releases, which have the placeholders.

@@ -1,6 +1,6 @@
 """A process is killed while a real model streams its answer, in each agent integration.
 
-`make test-chat-model` runs this file. The model samples its words, so no check depends on them.
+`.ci/run chat-model` runs this file. The model samples its words, so no check depends on them.
 """
 
 import fcntl

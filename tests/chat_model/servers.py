@@ -21,7 +21,7 @@ _GRAMMAR = f'root ::= [A-Z] [a-z]{{0,7}} (" " [a-z]{{1,8}}){{{WORDS - 1}}} "."'
 @contextmanager
 def llama_server(log):
     """Serve the model that `.ci/chat-model` has downloaded, on one thread, and yield the port."""
-    assert "CHAT_MODEL" in os.environ, "run these tests with `make test-chat-model`"
+    assert "CHAT_MODEL" in os.environ, "run these tests with `.ci/run chat-model`"
     (port,) = free_ports(1)
     command = [
         *(os.environ["LLAMA_SERVER"], "--model", os.environ["CHAT_MODEL"], "--grammar", _GRAMMAR),

@@ -20,6 +20,7 @@ from ci.stage import Stage
 def stage(name, minutes, paths, **more):
     return Stage(name, minutes, f"./check {name}", paths, **more)
 
+ON_REQUEST = (stage("nightly", 600, ""),)
 SETUP = stage("setup", 1, "")
 ALWAYS = (stage("test", 7, "fusee"), stage("demo", 1, "fusee"))
 STAGES = (
@@ -55,7 +56,7 @@ class Checkout:
         self.write("check", CHECK).chmod(0o755)
         self.write("tests/real/test_kills.py", "from tests.support import victim")
         self.write("tests/support/victim.py", 'COMMAND = ["python", "-m", "sim.swarm"]')
-        for path in ("sim/swarm.py", "sim/bugs/one.py", "fusee/engine.py", "go/step.go"):
+        for path in ("sim/swarm.py", "sim/bugs/log.py", "fusee/engine.py", "go/step.go"):
             self.write(path)
         self.install_go("echo go1.26")
         self.git("init", "--initial-branch=main")
@@ -146,7 +147,7 @@ def test_a_failure_outranks_an_earlier_pass_with_the_same_inputs(checkout):
         pytest.param(lambda it: it.install_go("echo go1.27"), ["go"], id="a tool"),
         pytest.param(lambda it: it.write(".venv-go/conda-meta/a-2.json"), ["go"], id="a package"),
         pytest.param(lambda it: it.write("tests/support/victim.py"), ["processes"], id="an import"),
-        pytest.param(lambda it: it.write("sim/bugs/one.py"), ["processes"], id="a program"),
+        pytest.param(lambda it: it.write("sim/bugs/log.py"), ["processes"], id="a program"),
         pytest.param(lambda it: it.write("tests/conftest.py"), ["processes"], id="a conftest"),
         pytest.param(lambda it: it.write("tests/real/test_other.py"), [], id="another test"),
     ],

@@ -8,10 +8,12 @@ from pathlib import Path
 import pytest
 
 from ci.changes import LAST_RELEASE, list_files
+from ci.commands.__main__ import COMMANDS
+from ci.commands.shell import both, in_order, in_parallel, inside
 from ci.inputs import Inputs
 from ci.plan import expect_minutes, find_covering, order_by_priority
 from ci.stage import matches
-from ci.stages import ALWAYS, STAGES
+from ci.stages import ALWAYS, ON_REQUEST, STAGES
 from ci.tools import PROGRAMS, is_folder
 from tests.support.children import ROOT
 from tests.support.release import PREVIOUS_RELEASE
@@ -48,15 +50,47 @@ def test_each_tool_is_known_and_each_name_is_used_once():
     assert len(BY_NAME) == len(STAGES)
 
 
-def test_each_make_target_of_a_stage_exists():
-    makefiles = "".join(
-        (ROOT / path).read_text() for path in FILES if matches("Makefile *.mk", path)
-    )
-    commands = [found for one in STAGES for found in re.findall(r"make ([^&A-Z]+)", one.command)]
+@pytest.mark.real
+def test_each_command_is_valid_and_make_has_a_rule_for_each_target_in_it():
+    commands = "\n".join([*(one.command for one in (*STAGES, *ON_REQUEST)), *COMMANDS.values()])
+    calls = re.findall(r"(?<![\w-])make ([^&'\n]+)", commands)
+    targets = {word for call in calls for word in call.split() if not word.startswith("--")}
 
-    targets = {target for command in commands for target in command.split()}
+    subprocess.run(["bash", "-n"], input=commands, text=True, check=True)
+    done = subprocess.run(["make", "-n", *targets], cwd=ROOT, capture_output=True, check=False)
 
-    assert targets - set(re.findall(r"^([a-z0-9-]+):", makefiles, re.MULTILINE)) == set()
+    assert len(targets) > 20
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(
+    ("command", "output", "has_passed"),
+    [
+        (in_order("echo a", "false", "echo b"), "a", False),
+        (both("false", "echo b"), "b", False),
+        (both("echo a", "false"), "a", False),
+        (in_order(both("echo a", "echo b"), "echo c"), "a b c", True),
+        (in_parallel(1, "false", "echo 'a'"), "a", False),
+        (in_parallel(2, in_order("echo a", "echo b"), "true"), "a b", True),
+        (in_order(inside(".ci", "ls run"), "ls Makefile"), "run Makefile", True),
+    ],
+)
+def test_a_combined_command_fails_if_a_part_does(command, output, has_passed):
+    done = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, check=False)
+
+    assert (done.stdout.decode().split(), done.returncode == 0) == (output.split(), has_passed)
+
+
+@pytest.mark.real
+def test_the_help_shows_at_most_30_targets_and_each_of_the_readme():
+    text = subprocess.check_output(["make", "help"], cwd=ROOT, text=True)
+    shown = re.findall(r"(?m)^  make (\S+)", text)
+
+    named = re.findall(r"(?:`|    )make ([a-z-]+)", (ROOT / "README.md").read_text())
+
+    assert len(shown) <= 30
+    assert {"test", "demo"} <= set(named) <= set(shown)
 
 
 def test_a_page_selects_only_the_checks_of_pages_within_five_minutes():
@@ -100,7 +134,7 @@ def test_real_processes_and_compatibility_come_first():
 
     names = [stage.name for stage in order_by_priority(STAGES, covering, 50)]
 
-    assert names[:4] == ["processes", "compat", "api-python", "older-releases"]
+    assert names[:4] == ["processes", "compat", "api-python", "addons"]
 
 
 def test_the_stages_of_the_newest_commit_get_their_time_before_those_of_older_ones():

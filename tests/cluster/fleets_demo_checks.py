@@ -1,6 +1,6 @@
 """The checks of the demo of fleets fail for a deployment with deliberate bugs.
 
-Only `make test-demo-fleets` runs this file, because it needs the compiled warehouse.
+Only `.ci/run fleets` runs this file, because it needs the compiled warehouse.
 """
 
 import os

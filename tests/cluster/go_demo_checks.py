@@ -1,6 +1,6 @@
 """The checks of the Go demo fail for a shop with deliberate bugs.
 
-Only `make test-go-slow` runs this file, because it needs Go.
+Only `.ci/run go-slow` runs this file, because it needs Go.
 """
 
 import shutil

@@ -1,6 +1,6 @@
 """The checks of the Java demo fail for a shop with deliberate bugs.
 
-Only `make test-sdk-demos` runs this file, because it needs a JDK and the shop's jar.
+Only `.ci/run sdk-demos` runs this file, because it needs a JDK and the shop's jar.
 """
 
 import shutil

@@ -1,6 +1,6 @@
 """The checks of the Rust demo fail for a shop with deliberate bugs.
 
-Only `make test-sdk-demos` runs this file, because it needs Cargo.
+Only `.ci/run sdk-demos` runs this file, because it needs Cargo.
 """
 
 import shutil

@@ -1,4 +1,4 @@
-"""The parts of `make test-linearizable` that need neither root nor Go."""
+"""The parts of `.ci/run linearizable` that need neither root nor Go."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The checks of the TypeScript demo fail for a shop with deliberate bugs.
 
-Only `make test-typescript-slow` runs this file, because it needs the compiled shop.
+Only `.ci/run typescript-slow` runs this file, because it needs the compiled shop.
 """
 
 import shutil

@@ -1,6 +1,6 @@
 """The chat on the AI SDK, in a real Chromium.
 
-Only `make test-ai-chat` runs this file, because it needs the compiled example.
+Only `.ci/run ai-chat` runs this file, because it needs the compiled example.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ else:
     FLAVOURS = DRIVERS = ("pysqlite", "aiosqlite", "django")
 SYNC = FLAVOURS[0]
 ASYNC = ("aiosqlite", "psycopg_async", "asyncpg")
-needs_postgresql = pytest.mark.skipif(not HAS_POSTGRESQL, reason="run `make test-postgresql`")
+needs_postgresql = pytest.mark.skipif(not HAS_POSTGRESQL, reason="run `.ci/run postgresql`")
 on_sqlite = pytest.mark.skipif(HAS_POSTGRESQL, reason="`make test` runs it on SQLite")
 with_each_driver = pytest.mark.parametrize("app", DRIVERS, indirect=True)
 with_one_driver = pytest.mark.parametrize("app", [SYNC], indirect=True)

@@ -1,4 +1,4 @@
-"""The tests run with each library: on SQLite, or on the PostgreSQL of `make test-postgresql`."""
+"""The tests run with each library: on SQLite, or on the PostgreSQL of `.ci/run postgresql`."""
 
 import asyncio
 import os

@@ -1,6 +1,6 @@
 """A Django project in a temporary directory, with its processes.
 
-They run on `DJANGO_PYTHON` if that is set, as `make test-djangos` does.
+They run on `DJANGO_PYTHON` if that is set, as `.ci/run djangos` does.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Run each SDK's tests with real libraries, which need a PostgreSQL: `make test-go-libraries`."""
+"""Run each SDK's tests with real libraries, which need a PostgreSQL: `.ci/run go-libraries`."""
 
 import os
 import subprocess

@@ -14,7 +14,7 @@ import pytest
 from tests.integrations.apps import HAS_POSTGRESQL
 from tests.record.test_ordinary_values import stored
 
-pytestmark = pytest.mark.skipif(not HAS_POSTGRESQL, reason="`make test-postgresql` runs it")
+pytestmark = pytest.mark.skipif(not HAS_POSTGRESQL, reason="`.ci/run postgresql` runs it")
 COLUMNS = {
     "id": (f"'{UUID(int=7)}'::uuid", UUID(int=7)),
     "created": ("'2026-06-01 12:00'::timestamp", datetime(2026, 6, 1, 12)),

@@ -1,4 +1,4 @@
-"""A new Wagtail site runs its tasks on Fusee with only its settings changed: `make test-djangos`.
+"""A new Wagtail site runs its tasks on Fusee with only its settings changed: `.ci/run djangos`.
 
 Wagtail uses the backport of `django.tasks`, also on Django 6.
 """

@@ -1,6 +1,6 @@
 """Each language gets from an empty folder to three replicas with the commands of the Start pages.
 
-`make test-start` runs this file, because it needs the tools of all five languages.
+`.ci/run start` runs this file, because it needs the tools of all five languages.
 """
 
 import re

@@ -1,6 +1,6 @@
 """The dashboards are what their source builds, and every query of theirs finds data.
 
-`make dashboards` runs the test that needs Prometheus. It names the program in `PROMETHEUS`.
+`.ci/run alerts` runs the test that needs Prometheus. It names the program in `PROMETHEUS`.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ async def until_all_have_data(server: str, queries: dict[str, str]) -> None:
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.skipif(not PROMETHEUS, reason="`make dashboards` runs it with Prometheus")
+@pytest.mark.skipif(not PROMETHEUS, reason="`.ci/run alerts` runs it with Prometheus")
 @in_loop
 async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_path):
     authority = Authority.at(tmp_path / "tls", "fusee")
@@ -200,7 +200,7 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.skipif(not PROMETHEUS, reason="`make dashboards` runs it with Prometheus")
+@pytest.mark.skipif(not PROMETHEUS, reason="`.ci/run alerts` runs it with Prometheus")
 def test_every_query_about_workers_has_data_and_workers_are_not_taken_for_replicas(tmp_path):
     port, listen, health = free_ports(3)
     first, data = free_port_range(2), tmp_path / "data"

@@ -136,7 +136,7 @@ def test_both_paths_agree_on_every_value_in_every_leaf():
     assert counts["native"] > 100
 
 
-@pytest.mark.skipif("NATIVE_MINUTES" not in os.environ, reason="`make test-native` runs it")
+@pytest.mark.skipif("NATIVE_MINUTES" not in os.environ, reason="`.ci/run native` runs it")
 @pytest.mark.timeout(0)
 def test_both_paths_agree_on_new_seeds(capsys):
     first, counts = random.randrange(2**40), Counter()

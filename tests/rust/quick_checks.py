@@ -1,4 +1,4 @@
-"""What `make test-rust` checks besides `cargo test`."""
+"""What `.ci/run rust` checks besides `cargo test`."""
 
 import re
 import tomllib

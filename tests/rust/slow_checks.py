@@ -1,4 +1,4 @@
-"""What `make test-rust-slow` checks besides `cargo test`."""
+"""What `.ci/run rust-slow` checks besides `cargo test`."""
 
 import json
 import os

@@ -13,7 +13,7 @@ from sim.levels.model import standalone as model
 from sim.model import coverage, workload
 
 SEEDS_MIN = 30
-"""`make sim-fixed` continues from this seed."""
+"""`.ci/run feature-seeds` continues from this seed."""
 SEEDS_MAX = 150
 """About forty seeds reach every mark. The rest is a margin, because seeds change with the code."""
 

@@ -1,4 +1,4 @@
-"""The run store on SQLite 3.34 and later. `make test-floors` runs these tests on 3.34 itself."""
+"""The run store on SQLite 3.34 and later. `.ci/run floors` runs these tests on 3.34 itself."""
 
 from __future__ import annotations
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import socket
 import subprocess
@@ -16,7 +17,6 @@ from cluster.local.ports import free_ports
 from fusee.cli.main import cli
 from tests.real.capabilities import needs
 from tests.support.children import ROOT, environment
-from tests.support.release import old_python
 from tests.support.waiting import wait_until
 from tests.support.web import Client
 
@@ -26,7 +26,10 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, needs("linux")]
 @pytest.fixture
 def collector(tmp_path):
     """Start Rotel; yield its port, and a function that returns what it has received as text."""
-    python = old_python()
+    python = ROOT / ".venv-collector/bin/python"
+    if not python.exists():
+        report = pytest.fail if os.environ.get("CI_NEEDS_ALL_TOOLS") else pytest.skip
+        report("this test needs the collector: run `.ci/collector .venv/bin/python`")
     libraries = python.resolve().parents[1] / "lib"  # The collector links to libpython.
     http, grpc = free_ports(2)
     output = tmp_path / "collector.log"

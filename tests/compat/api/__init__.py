@@ -1,6 +1,6 @@
 """Each language's public API is compared with the previous release's by a tool of that language.
 
-`make test-api-LANGUAGE` installs the tool, and runs `LANGUAGE_checks.py`.
+`.ci/run api-LANGUAGE` installs the tool, and runs `LANGUAGE_checks.py`.
 """
 
 import os

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Copies japicmp and its libraries into a folder. ../targets.mk gives the version and the folder. -->
+<!-- Copies japicmp and its libraries into a folder. ../targets.mk passes the version and the folder. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tools</groupId>

@@ -44,7 +44,7 @@ def serving(folder):
 def broker(tmp_path):
     program = os.environ.get("REDIS_SERVER")
     if not program:
-        pytest.skip("`make test-recipes` runs it, with redis-server named in REDIS_SERVER")
+        pytest.skip("`.ci/run manual-recipes` runs it, with redis-server named in REDIS_SERVER")
     (port,) = free_ports(1)
     command = [program, "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
     url = f"redis://127.0.0.1:{port}"
