@@ -7,7 +7,6 @@ use_directory_urls: false  # so that the pages also open without a web server
 hooks:
   - docs/site_files.py  # makes the paths below relative to the repository
   - docs/llms.py
-  - docs/redirects.py
 watch: [fusee, README.md]
 
 validation:
@@ -206,7 +205,6 @@ nav:
       - docs/reference/compatibility.md
       - CHANGELOG.md
       - docs/roadmap.md
-      - docs/moved.md
   - Contribute:
       - CONTRIBUTING.md
       - docs/internals/adding.md

@@ -26,13 +26,6 @@ _AS_AN_ERROR = {
     "nothing": "is logged at the level error",
 }
 _PERIODS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
-_REMOVED = """
-    agent-output-unrecorded backup-works-again changed-fields dropped-search-attributes enum-key
-    ignored-request-id ignored-validator-result lost-close-policy outbox-start-repeats
-    outcome-discarded quorum-restored server-reached-again slot-freed-early start-repeats-work
-    store-writable-again stored-start-repeats unauthenticated-web void-items
-"""
-"""The messages of earlier releases link to these."""
 
 
 def diagnostics_page() -> str:
@@ -41,8 +34,6 @@ def diagnostics_page() -> str:
     for subject, entries in SUBJECTS.items():
         parts.append(f"## {subject}\n")
         parts += map(_entry_text, sorted(entries, key=lambda entry: entry.code))
-    anchors = " ".join(f'<a id="{code}"></a>`{code}`' for code in _REMOVED.split())
-    parts.append(f"## Removed codes\n\nOnly earlier releases report these: {anchors}\n")
     return "\n".join(parts)
 
 

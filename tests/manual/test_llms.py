@@ -37,7 +37,7 @@ def dead_links(text):
 
 
 def test_the_site_is_built_with_the_hook():
-    assert CONFIG["hooks"] == ["docs/site_files.py", "docs/llms.py", "docs/redirects.py"]
+    assert CONFIG["hooks"] == ["docs/site_files.py", "docs/llms.py"]
 
 
 def test_the_index_has_the_format_and_lists_every_page_once():

@@ -1,13 +1,12 @@
-"""The pages with tabs have their form and the current code, and old addresses still work."""
+"""The pages with tabs have their form and the current code, and the addresses in the code work."""
 
 import re
 import subprocess
 
 import pytest
 
-from docs import redirects, tabs
+from docs import tabs
 from tests.support.children import ROOT
-from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since
 
 pytestmark = pytest.mark.manual
 
@@ -75,8 +74,7 @@ def test_stale_code_is_replaced_and_a_missing_language_is_noticed():
 def anchors(text):
     prose = re.sub(r"^```.*?^```", "", text, flags=re.M | re.S)
     headings = re.findall(r"^#{2,} (.*)", prose, re.M)
-    slugs = {re.sub(r"[ -]+", "-", re.sub(r"[^\w -]", "", one.lower())) for one in headings}
-    return slugs | set(re.findall(r'<a id="(.*?)">', prose))
+    return {re.sub(r"[ -]+", "-", re.sub(r"[^\w -]", "", one.lower())) for one in headings}
 
 
 def git(*arguments):
@@ -84,29 +82,8 @@ def git(*arguments):
 
 
 def dead(addresses):
-    moved = redirects.moved_pages()
-    known = {page: anchors((ROOT / moved.get(page, page)).read_text()) for page in dict(addresses)}
+    known = {page: anchors((ROOT / page).read_text()) for page in dict(addresses)}
     return sorted({f"{page}#{anchor}" for page, anchor in addresses if anchor not in known[page]})
-
-
-@pytest.mark.real
-@pytest.mark.parametrize("release", releases_since(FIVE_LANGUAGES_RELEASE))
-def test_each_address_in_the_manual_of_a_release_still_works(release):
-    pages = re.findall(r"docs/.*\.md", git("ls-tree", "--name-only", release, "docs/"))
-    old = [(page, one) for page in pages for one in anchors(git("show", f"{release}:{page}"))]
-
-    assert dead([*old, ("docs/go.md", "planted")]) == ["docs/go.md#planted"]
-
-
-def test_each_moved_page_has_a_redirect_to_its_present_address(tmp_path):
-    (tmp_path / "docs").mkdir()
-    redirects.on_post_build({"site_dir": tmp_path})
-
-    moved = redirects.moved_pages()
-    assert len(moved) == (ROOT / "docs/moved.md").read_text().count("\n| `")
-    assert [old for old, new in moved.items() if (ROOT / old).exists()] == []
-    page = (tmp_path / "docs/deployment.html").read_text()
-    assert 'location.replace("run/ansible.html" + location.hash)' in page
 
 
 def test_at_most_eight_pages_are_outside_the_folders():
@@ -117,4 +94,6 @@ def test_at_most_eight_pages_are_outside_the_folders():
 def test_each_address_in_an_error_an_alert_or_a_comment_works():
     found = git("grep", "-ohE", r"docs/[a-z/-]+\.md#[a-z0-9_-]+", "--", ":!tests", ":!*.md")
 
-    assert dead([tuple(address.split("#")) for address in found.split()]) == []
+    addresses = [tuple(address.split("#")) for address in found.split()]
+
+    assert dead([*addresses, ("docs/index.md", "planted")]) == ["docs/index.md#planted"]
