@@ -94,6 +94,11 @@ final class Attempt implements Runnable {
         }
     }
 
+    /** A local step stores its values as its run does. */
+    Codec codec() {
+        return execution == null ? session.setup.codec() : execution.codec;
+    }
+
     static <I, O> Code codeOf(Signature types, Step.Function<I, O> function) {
         return new Code() {
             @Override
@@ -239,7 +244,7 @@ final class Attempt implements Runnable {
         Json value;
         Propagator propagator = session.setup.propagator();
         Propagator contextPropagator = session.setup.contextPropagator();
-        var step = new Step(this, message, session.setup.codec());
+        var step = new Step(this, message, codec());
         Step.CURRENT.set(step);
         try (AutoCloseable trace = propagator == null ? null : propagator.extract(message.trace);
                 AutoCloseable context = contextPropagator == null ? null : contextPropagator.extract(step.headers())) {
@@ -247,7 +252,7 @@ final class Attempt implements Runnable {
                 finish.expired(true).clock(session.clock());
                 return null;
             }
-            value = code.call(session.setup.codec(), message.input);
+            value = code.call(codec(), message.input);
         } finally {
             synchronized (writeLock) {
                 synchronized (this) {

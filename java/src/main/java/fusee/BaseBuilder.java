@@ -1,6 +1,5 @@
 package fusee;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -8,6 +7,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.function.Consumer;
+import tools.jackson.databind.json.JsonMapper;
 
 /**
  * The options of an engine, a client and a step worker.
@@ -22,7 +22,7 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
     Codec codec = Codec.DEFAULT;
     boolean throwsChecked;
     private final Map<String, Class<?>> errors = new LinkedHashMap<>();
-    private Consumer<ObjectMapper> customizers = mapper -> {};
+    private Consumer<JsonMapper.Builder> customizers = mapper -> {};
     private System.Logger logger = System.getLogger("fusee");
     private Propagator propagator;
     private Propagator contextPropagator;
@@ -43,8 +43,8 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
         return self();
     }
 
-    /** Changes the private mapper for values, such as by a module for your own types. Stored values must stay readable. */
-    public B mapper(Consumer<ObjectMapper> customizer) {
+    /** Configures the private mapper for values, such as by a module for your own types. Stored values must stay readable. */
+    public B mapper(Consumer<JsonMapper.Builder> customizer) {
         customizers = customizers.andThen(customizer);
         codec = new Codec(customizers);
         return self();

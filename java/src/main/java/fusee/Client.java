@@ -1,6 +1,5 @@
 package fusee;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import fusee.errors.CompletionFailedException;
 import fusee.errors.EngineException;
 import fusee.errors.OutcomeUnknownException;
@@ -19,6 +18,7 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
 
 /**
  * Starts, finds and completes runs from outside a workflow. It is safe for concurrent use.

@@ -1,61 +1,12 @@
 package fusee;
 
-import com.fasterxml.jackson.annotation.JsonAutoDetect;
-import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonInclude;
-import com.fasterxml.jackson.annotation.PropertyAccessor;
-import com.fasterxml.jackson.core.JsonGenerator;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.core.StreamReadFeature;
-import com.fasterxml.jackson.core.json.JsonWriteFeature;
-import com.fasterxml.jackson.databind.BeanProperty;
-import com.fasterxml.jackson.databind.DeserializationContext;
-import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.JsonDeserializer;
-import com.fasterxml.jackson.databind.JsonMappingException;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.JsonSerializer;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.ObjectReader;
-import com.fasterxml.jackson.databind.ObjectWriter;
-import com.fasterxml.jackson.databind.SerializationFeature;
-import com.fasterxml.jackson.databind.SerializerProvider;
-import com.fasterxml.jackson.databind.cfg.CoercionAction;
-import com.fasterxml.jackson.databind.cfg.CoercionInputShape;
-import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
-import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
-import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
-import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
-import com.fasterxml.jackson.databind.deser.DeserializationProblemHandler;
-import com.fasterxml.jackson.databind.exc.UnrecognizedPropertyException;
-import com.fasterxml.jackson.databind.introspect.Annotated;
-import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
-import com.fasterxml.jackson.databind.introspect.JacksonAnnotationIntrospector;
-import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
-import com.fasterxml.jackson.databind.json.JsonMapper;
-import com.fasterxml.jackson.databind.module.SimpleModule;
-import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
-import com.fasterxml.jackson.databind.type.LogicalType;
-import com.fasterxml.jackson.databind.util.RawValue;
-import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
-import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import fusee.errors.DecodeException;
 import fusee.errors.EncodeException;
-import java.io.File;
-import java.io.IOException;
 import java.lang.reflect.Type;
-import java.math.BigDecimal;
-import java.nio.file.Path;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
-import java.util.HashMap;
 import java.util.HashSet;
-import java.util.Iterator;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -64,35 +15,62 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
-import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.databind.DeserializationContext;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectReader;
+import tools.jackson.databind.ObjectWriter;
+import tools.jackson.databind.ValueDeserializer;
+import tools.jackson.databind.cfg.MapperConfig;
+import tools.jackson.databind.deser.AbstractDeserializer;
+import tools.jackson.databind.deser.bean.BeanDeserializerBase;
+import tools.jackson.databind.exc.UnrecognizedPropertyException;
+import tools.jackson.databind.introspect.Annotated;
+import tools.jackson.databind.introspect.AnnotationIntrospectorPair;
+import tools.jackson.databind.introspect.NopAnnotationIntrospector;
+import tools.jackson.databind.json.JsonMapper;
+import tools.jackson.databind.util.RawValue;
 
 /** Turns the application's values into JSON and back, and refuses those that would lose data. */
 final class Codec {
     /** Only this codec uses {@link Snapshots}, because a customizer may change how Jackson stores a plain type. */
-    static final Codec DEFAULT = new Codec(mapper -> {}, false, true, loss -> {});
+    static final Codec DEFAULT = new Codec(_ -> {}, Rules.PRESENT, true, _ -> {}, new ConcurrentHashMap<>());
+
+    /**
+     * What depends on the format level of a run, because it changes what the run's code sees.
+     *
+     * @param storesSameData it takes a value whose copy has the same data in another class, and also NaN
+     * @param appliesJackson3 the annotations that only Jackson 3 has apply
+     * @param refusesGuesses it refuses an object in which no key matches, and a time without a unit
+     * @param reportsJdkLosses it reports a scalar of the JDK that loses its class, and a collection that loses its order
+     */
+    record Rules(boolean storesSameData, boolean appliesJackson3, boolean refusesGuesses, boolean reportsJdkLosses) {
+        static final Rules PRESENT = new Rules(true, true, true, true);
+        static final Rules BELOW_LEVEL_9 = new Rules(true, false, false, false);
+        static final Rules BELOW_LEVEL_7 = new Rules(false, false, false, false);
+    }
 
     static final int DEPTH_MAX = 60;
 
-    private static final Set<Type> EXACT = Set.of(
-            String.class,
-            Integer.class,
-            Long.class,
-            Boolean.class,
-            int.class,
-            long.class,
-            boolean.class,
-            JsonNode.class);
+    private static final Set<Type> EXACT =
+            Set.of(String.class, Integer.class, Long.class, Boolean.class, int.class, long.class, boolean.class);
 
     /** Only a plain type has snapshots. */
     private record Binding(ObjectReader reader, ObjectWriter writer, Snapshots snapshots) {}
 
-    private final ObjectMapper mapper;
-    private final ObjectMapper withAllKeys;
+    private final Rules rules;
+    private final Annotations annotations;
+    private final JsonMapper mapper;
+    private final JsonMapper withAllKeys;
     private final Differences differences;
     private final Map<Type, Binding> bindings;
     private final RecentCopies copies;
-    private final Consumer<ObjectMapper> customizer;
+    private final Consumer<JsonMapper.Builder> customizer;
     private final boolean usesSnapshots;
 
     /** Gets the text of each loss. It may throw, which refuses the value. */
@@ -101,18 +79,23 @@ final class Codec {
     /** Records the exceptions in the inputs of steps. It is null in a codec that belongs to no {@link Setup}. */
     volatile Failures failures;
 
-    private Codec former;
+    /** The codecs that {@link #with} has made. They share this map. */
+    private final Map<Rules, Codec> variants;
+
     private Codec withExceptions;
 
-    Codec(Consumer<ObjectMapper> customizer) {
-        this(customizer, false, false, loss -> {});
+    Codec(Consumer<JsonMapper.Builder> customizer) {
+        this(customizer, Rules.PRESENT, false, _ -> {}, new ConcurrentHashMap<>());
     }
 
     /** Makes a codec that shares the mapper and the caches of another, and reports its losses. */
     Codec(Codec shared, Consumer<Losses.Loss> reporter) {
         this.reporter = reporter;
+        variants = new ConcurrentHashMap<>();
+        rules = shared.rules;
         customizer = shared.customizer;
         usesSnapshots = shared.usesSnapshots;
+        annotations = shared.annotations;
         mapper = shared.mapper;
         withAllKeys = shared.withAllKeys;
         differences = shared.differences;
@@ -121,41 +104,51 @@ final class Codec {
     }
 
     private Codec(
-            Consumer<ObjectMapper> customizer,
-            boolean isFormer,
+            Consumer<JsonMapper.Builder> customizer,
+            Rules rules,
             boolean usesSnapshots,
-            Consumer<Losses.Loss> reporter) {
+            Consumer<Losses.Loss> reporter,
+            Map<Rules, Codec> variants) {
         this.customizer = customizer;
+        this.rules = rules;
         this.reporter = reporter;
         this.usesSnapshots = usesSnapshots;
+        this.variants = variants;
         bindings = new ConcurrentHashMap<>();
         copies = new RecentCopies();
-        mapper = newMapper(isFormer);
-        customizer.accept(mapper);
-        differences = new Differences(mapper, isFormer);
+        annotations = Annotations.of(rules.appliesJackson3);
+        JsonMapper.Builder builder = Mappers.forValues(rules, annotations);
+        customizer.accept(builder);
+        mapper = builder.build();
+        differences = new Differences(mapper, rules);
         var always = new NopAnnotationIntrospector() {
             @Override
-            public JsonInclude.Value findPropertyInclusion(Annotated member) {
+            public JsonInclude.Value findPropertyInclusion(MapperConfig<?> config, Annotated member) {
                 return JsonInclude.Value.construct(JsonInclude.Include.ALWAYS, JsonInclude.Include.ALWAYS);
             }
         };
-        withAllKeys = mapper.copy();
-        withAllKeys.setConfig(withAllKeys.getSerializationConfig().withInsertedAnnotationIntrospector(always));
+        withAllKeys = mapper.rebuild()
+                .annotationIntrospector(AnnotationIntrospectorPair.create(always, annotations))
+                .build();
     }
 
-    /** Returns a codec that refuses the values that release 0.4.0 refuses, in the same words. */
-    synchronized Codec former() {
-        if (former == null) {
-            former = new Codec(customizer, true, false, reporter);
+    /** Returns a codec that differs from this one only in its rules. */
+    Codec with(Rules other) {
+        if (other.equals(rules)) {
+            return this;
         }
-        return former;
+        return variants.computeIfAbsent(other, _ -> {
+            var codec = new Codec(customizer, other, usesSnapshots && other.storesSameData, reporter, variants);
+            codec.failures = failures;
+            return codec;
+        });
     }
 
     /** Returns a codec that also stores exceptions. An input without any never needs it. */
     private synchronized Codec withExceptions() {
         if (withExceptions == null) {
-            Consumer<ObjectMapper> module = own -> own.registerModule(new PassedExceptions(() -> failures));
-            withExceptions = new Codec(module.andThen(customizer), false, false, reporter);
+            Consumer<JsonMapper.Builder> module = own -> own.addModule(new PassedExceptions(() -> failures));
+            withExceptions = new Codec(module.andThen(customizer), rules, false, reporter, new ConcurrentHashMap<>());
         }
         return withExceptions;
     }
@@ -173,7 +166,7 @@ final class Codec {
     /** Like {@link #encode}, but the value may hold exceptions. */
     Json encodeStepInput(Object value, Type type) {
         try {
-            return encode(value, type, true);
+            return encode(value, type, Use.STEP_INPUT);
         } catch (EncodeException e) {
             return withExceptions().encode(value, type);
         }
@@ -199,70 +192,21 @@ final class Codec {
         }
     }
 
-    private static ObjectMapper newMapper(boolean isFormer) {
-        var durations = new JsonSerializer<Duration>() {
-            @Override
-            public void serialize(Duration value, JsonGenerator out, SerializerProvider provider) throws IOException {
-                out.writeString((value.isNegative() ? "-" : "") + value.abs()); // Only Java reads PT-1S.
-            }
-        };
-        var annotations = new JacksonAnnotationIntrospector() {
-            @Override
-            public boolean hasIgnoreMarker(AnnotatedMember member) { // The copy computes Kotlin's "by lazy" again.
-                return super.hasIgnoreMarker(member)
-                        || (member.getName().endsWith("$delegate")
-                                && member.getRawType().getName().equals("kotlin.Lazy"));
-            }
-        };
-        JsonMapper.Builder builder = JsonMapper.builder(Json.newFactory().build())
-                .enable(StreamReadFeature.USE_FAST_DOUBLE_PARSER)
-                .annotationIntrospector(annotations)
-                .addModules(new Jdk8Module(), new JavaTimeModule(), new Jackson3Trees())
-                .addModule(new SimpleModule("fusee")
-                        .addSerializer(Duration.class, durations)
-                        .addSerializer(Path.class, ToStringSerializer.instance)
-                        .addSerializer(File.class, ToStringSerializer.instance)
-                        // A HashSet of enums has another order in each process.
-                        .addAbstractTypeMapping(Set.class, LinkedHashSet.class))
-                .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
-                .visibility(PropertyAccessor.SETTER, JsonAutoDetect.Visibility.NONE)
-                .visibility(PropertyAccessor.GETTER, JsonAutoDetect.Visibility.NONE)
-                .visibility(PropertyAccessor.IS_GETTER, JsonAutoDetect.Visibility.NONE)
-                .withConfigOverride(
-                        BigDecimal.class, it -> it.setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING)))
-                .withCoercionConfig(
-                        LogicalType.Textual,
-                        it -> it.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail)
-                                .setCoercion(CoercionInputShape.Float, CoercionAction.Fail)
-                                .setCoercion(CoercionInputShape.Boolean, CoercionAction.Fail))
-                .withCoercionConfig(
-                        LogicalType.Boolean, it -> it.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail))
-                .withCoercionConfigDefaults(it -> it.setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail))
-                .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
-                .enable(JsonNodeFeature.USE_BIG_DECIMAL_FOR_FLOATS)
-                .enable(SerializationFeature.WRITE_DATES_WITH_ZONE_ID)
-                .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS, SerializationFeature.FAIL_ON_EMPTY_BEANS)
-                .enable(
-                        DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES,
-                        DeserializationFeature.FAIL_ON_NUMBERS_FOR_ENUMS)
-                .disable(
-                        DeserializationFeature.ACCEPT_FLOAT_AS_INT,
-                        DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
-        if (isFormer) {
-            builder.disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS);
-        } else if (ModuleLayer.boot().findModule("java.sql").isPresent()) { // A runtime from jlink may lack it.
-            builder.addModule(JdbcValues.module());
-        }
-        return builder.build();
-    }
-
     /** Reports whether a type stands for the absence of a value. */
     static boolean isNothing(Type type) {
         return type.equals(Void.class) || type.equals(void.class) || type.equals(Signal.Empty.class);
     }
 
     static boolean takesAnything(Type type) {
-        return isNothing(type) || type.equals(JsonNode.class);
+        return isNothing(type) || isTree(type);
+    }
+
+    private static boolean isTree(Type type) {
+        return type.equals(JsonNode.class) || Jackson2.isTreeType(type);
+    }
+
+    private static boolean isExact(Type type) {
+        return EXACT.contains(type) || isTree(type);
     }
 
     /** Refuses a type of which Jackson can read no value. */
@@ -277,22 +221,20 @@ final class Codec {
     private Binding bind(Type type) {
         JavaType resolved = mapper.constructType(type);
         try {
-            var blueprint = (DefaultDeserializationContext) mapper.getDeserializationContext();
-            DeserializationContext readers = blueprint.createDummyInstance(mapper.getDeserializationConfig());
+            DeserializationContext readers = mapper._deserializationContext();
             requireReadable(resolved, readers, new HashSet<>());
             // Jackson tells a serializer the declared type only for a field, and JdbcValues needs it.
             ObjectWriter writer = mapper.writerFor(resolved).withAttribute(JavaType.class, resolved);
-            Shape shape = usesSnapshots && !EXACT.contains(type)
-                    ? Shape.of(resolved, readers, mapper.getSerializerProviderInstance())
+            Shape shape = usesSnapshots && !isExact(type)
+                    ? Shape.of(resolved, readers, mapper._serializationContext())
                     : null;
             return new Binding(mapper.readerFor(resolved), writer, shape == null ? null : new Snapshots(shape, writer));
-        } catch (JsonMappingException | RuntimeException e) {
+        } catch (RuntimeException e) {
             throw new EncodeException("cannot store the type " + resolved.toCanonical() + ": " + textOf(e), null);
         }
     }
 
-    private static void requireReadable(JavaType type, DeserializationContext context, Set<JavaType> seen)
-            throws JsonMappingException {
+    private static void requireReadable(JavaType type, DeserializationContext context, Set<JavaType> seen) {
         if (type == null || type.getTypeHandler() != null || type.getValueHandler() != null || !seen.add(type)) {
             return;
         }
@@ -300,8 +242,7 @@ final class Codec {
     }
 
     private static void requireReadable(
-            JsonDeserializer<?> reader, JavaType type, DeserializationContext context, Set<JavaType> seen)
-            throws JsonMappingException {
+            ValueDeserializer<?> reader, JavaType type, DeserializationContext context, Set<JavaType> seen) {
         if (reader instanceof AbstractDeserializer) {
             throw new IllegalArgumentException(
                     type.toCanonical() + " is abstract; use a record, or add @JsonTypeInfo and @JsonSubTypes");
@@ -326,21 +267,32 @@ final class Codec {
     private static String remedyFor(Class<?> type) {
         return Stream.of(type.getAnnotations())
                         .anyMatch(one -> one.annotationType().getName().equals("kotlin.Metadata"))
-                ? "add jackson-module-kotlin 2.x, and call builder.mapper { it.registerKotlinModule() }"
+                ? "add tools.jackson.module:jackson-module-kotlin, and call builder.mapper { it.addModule(kotlinModule()) }"
                 : "use a record, a static class with a constructor without parameters, @JsonCreator, or a deserializer in builder.mapper";
     }
 
     /** Returns the JSON of a value, or null if its type has no values. */
     Json encode(Object value, Type type) {
-        return encode(value, type, false);
+        return encode(value, type, Use.VALUE);
     }
 
-    private Json encode(Object value, Type type, boolean isStepInput) {
+    /** Like {@link #encode}, for a field of an exception. A failure must not hold its run for a Long in its details. */
+    Json encodeDetail(Object value, Type type) {
+        return encode(value, type, Use.DETAIL);
+    }
+
+    private enum Use {
+        VALUE,
+        STEP_INPUT,
+        DETAIL
+    }
+
+    private Json encode(Object value, Type type, Use use) {
         if (isNothing(type)) {
             return null;
         }
         Binding binding = bindings.computeIfAbsent(type, this::bind);
-        if (EXACT.contains(type)) {
+        if (isExact(type)) {
             return write(binding.writer, value);
         }
         Json plain = binding.snapshots == null
@@ -350,15 +302,15 @@ final class Codec {
             return plain;
         }
         Json json = write(binding.writer, value, text -> copies.get(type, text) != null);
-        if (isStepInput && json.text().contains("\"stackTrace\"")) {
+        if (use == Use.STEP_INPUT && json.text().contains("\"stackTrace\"")) {
             return withExceptions()
                     .encode(value, type); // Jackson writes the JDK's exceptions, but loses their classes.
         }
-        var losses = new Losses(type);
+        var losses = new Losses(type, rules.reportsJdkLosses && use != Use.DETAIL);
         String difference;
         try {
             difference = compare(value, json, type, binding, losses);
-        } catch (IOException | RuntimeException | StackOverflowError e) {
+        } catch (RuntimeException | StackOverflowError e) {
             difference = " cannot be read back: " + textOf(e);
         }
         if (difference != null) {
@@ -370,7 +322,7 @@ final class Codec {
     }
 
     /** Returns how the copy that a type reads from the JSON of a value differs from that value, or null. */
-    private String compare(Object value, Json json, Type type, Binding binding, Losses losses) throws IOException {
+    private String compare(Object value, Json json, Type type, Binding binding, Losses losses) {
         Object known = copies.get(type, json.text());
         if (known != null && differences.between(value, known, losses) == null) {
             return null;
@@ -401,12 +353,12 @@ final class Codec {
     private Json writeAsItsClass(Object value) {
         Json json = write(mapper.writer(), value);
         if (differences.mayLoseParts(value)) {
-            var losses = new Losses(value.getClass());
+            var losses = new Losses(value.getClass(), rules.reportsJdkLosses);
             try {
                 Binding binding = bindings.computeIfAbsent(value.getClass(), this::bind);
                 Optional.ofNullable(compare(value, json, value.getClass(), binding, losses))
                         .ifPresent(losses::addDifference);
-            } catch (IOException | RuntimeException | StackOverflowError e) {
+            } catch (RuntimeException | StackOverflowError e) {
                 return json; // Its reader must have another class.
             }
             losses.found().forEach(reporter);
@@ -422,30 +374,31 @@ final class Codec {
         try {
             String text = writer.writeValueAsString(value);
             return isValid.test(text) ? new Json(text) : validated(text);
-        } catch (IOException | RuntimeException | StackOverflowError e) {
+        } catch (RuntimeException | StackOverflowError e) {
             throw new EncodeException("cannot store the value: " + textOf(e), null);
         }
     }
 
     /** Parses what Jackson has written, because a raw value or half of a surrogate pair would end the host. */
-    private static Json validated(String text) throws IOException {
+    private static Json validated(String text) {
         boolean mayHaveHalfPair = !Json.isUnicode(text) || text.contains("\\u");
-        try (JsonParser in = DEFAULT.mapper.getFactory().createParser(text)) {
+        try (JsonParser in = DEFAULT.mapper.createParser(text)) {
             for (JsonToken token = in.nextToken(); token != null; token = in.nextToken()) {
-                if (in.getParsingContext().getNestingDepth() > DEPTH_MAX) {
-                    throw new IOException("it has more than " + DEPTH_MAX + " levels");
+                if (in.streamReadContext().getNestingDepth() > DEPTH_MAX) {
+                    throw new IllegalArgumentException("it has more than " + DEPTH_MAX + " levels");
                 }
                 if (mayHaveHalfPair
-                        && (token == JsonToken.VALUE_STRING || token == JsonToken.FIELD_NAME)
-                        && !Json.isUnicode(in.getText())) {
-                    throw new IOException("a string has half of a surrogate pair, as after a cut through an emoji");
+                        && (token == JsonToken.VALUE_STRING || token == JsonToken.PROPERTY_NAME)
+                        && !Json.isUnicode(in.getString())) {
+                    throw new IllegalArgumentException(
+                            "a string has half of a surrogate pair, as after a cut through an emoji");
                 }
             }
-            if (in.getParsingContext().getEntryCount() != 1) {
-                throw new IOException("its serializer has not written exactly one value");
+            if (in.streamReadContext().getEntryCount() != 1) {
+                throw new IllegalArgumentException("its serializer has not written exactly one value");
             }
-        } catch (JsonProcessingException e) {
-            throw new IOException(
+        } catch (JacksonException e) {
+            throw new IllegalArgumentException(
                     "it is no valid JSON: " + e.getOriginalMessage().replaceFirst(": enable .*", ""), e);
         }
         return new Json(text.replace('\n', ' '));
@@ -475,17 +428,13 @@ final class Codec {
         return renames.isEmpty() ? null : renames.getFirst();
     }
 
-    static String renameText(String missing, String unknown) {
-        return "lacks the key \"%s\" and has the unknown key \"%s\"".formatted(missing, unknown);
-    }
-
     private Object decode(Json json, Type type, List<String> renames) {
         if (isNothing(type)) {
             return type.equals(Signal.Empty.class) ? Signal.Empty.VALUE : null;
         }
         try {
-            return read(json == null ? Json.NULL : json, bindings.computeIfAbsent(type, this::bind), renames);
-        } catch (IOException | RuntimeException e) {
+            return readEitherForm(json == null ? Json.NULL : json, type, renames);
+        } catch (RuntimeException e) {
             throw new DecodeException("cannot read the value as " + type.getTypeName() + ": " + textOf(e), null);
         }
     }
@@ -493,7 +442,7 @@ final class Codec {
     /** Decodes a value again, and returns how the two differ, or null. A random default of a missing field does. */
     String differenceOnRereading(Object decoded, Json json, Type type) {
         Snapshots snapshots = snapshotsOf(type);
-        if (EXACT.contains(type) || takesAnything(type) || (snapshots != null && snapshots.isOf(decoded, json))) {
+        if (isExact(type) || takesAnything(type) || (snapshots != null && snapshots.isOf(decoded, json))) {
             return null;
         }
         Object known = json == null ? null : copies.get(type, json.text());
@@ -502,73 +451,83 @@ final class Codec {
                 : differences.between(decoded, decode(json, type));
     }
 
-    private Object read(Json json, Binding binding, List<String> renames) throws IOException {
+    /**
+     * Reads a value that a run of any level may have written. Runs below level 9 ignore Jackson 3's annotations, and their
+     * values reach newer runs and clients, whose values reach them in turn.
+     */
+    private Object readEitherForm(Json json, Type type, List<String> renames) {
+        Binding binding = bindings.computeIfAbsent(type, this::bind);
+        Object value;
+        try {
+            value = read(json, binding, renames);
+        } catch (RuntimeException e) {
+            return readOtherForm(json, type).orElseThrow(() -> e);
+        }
+        if (!annotations.hasMetJackson3 || writes(value, type, json, false)) {
+            return value;
+        }
+        Optional<Object> other = readOtherForm(json, type);
+        other.ifPresent(_ -> renames.clear());
+        return other.orElse(value);
+    }
+
+    /** Returns the value for which the other level writes all of this JSON, unless this level would do so too. */
+    private Optional<Object> readOtherForm(Json json, Type type) {
+        if (!annotations.hasMetJackson3) {
+            return Optional.empty();
+        }
+        Codec other = with(rules.appliesJackson3 ? Rules.BELOW_LEVEL_9 : Rules.PRESENT);
+        try {
+            return Optional.ofNullable(
+                            other.read(json, other.bindings.computeIfAbsent(type, other::bind), new ArrayList<>(0)))
+                    .filter(value -> other.writes(value, type, json, true) && !writes(value, type, json, true));
+        } catch (RuntimeException e) {
+            return Optional.empty();
+        }
+    }
+
+    /** Reports whether the JSON of a value has all the keys of another JSON, and if asked also its scalars. */
+    private boolean writes(Object value, Type type, Json json, boolean comparesScalars) {
+        try {
+            String text = bindings.get(type).writer.writeValueAsString(value);
+            return text.equals(json.text())
+                    || includes(mapper.readTree(text), mapper.readTree(json.text()), comparesScalars);
+        } catch (RuntimeException e) {
+            return false;
+        }
+    }
+
+    private static boolean includes(JsonNode whole, JsonNode part, boolean comparesScalars) {
+        if (part.isObject()) {
+            return part.properties().stream()
+                    .allMatch(field -> whole.has(field.getKey())
+                            && includes(whole.get(field.getKey()), field.getValue(), comparesScalars));
+        }
+        if (part.isArray()) {
+            return IntStream.range(0, part.size()).allMatch(i -> includes(whole.path(i), part.get(i), comparesScalars));
+        }
+        return !comparesScalars || Differences.isSameScalar(whole, part);
+    }
+
+    private Object read(Json json, Binding binding, List<String> renames) {
         try {
             return binding.reader.readValue(json.text());
         } catch (UnrecognizedPropertyException e) {
-            var skipped = new HashMap<String, Set<BeanDeserializerBase>>(); // By each key, the classes that lack it.
-            var skipper = new DeserializationProblemHandler() {
-                @Override
-                public boolean handleUnknownProperty(
-                        DeserializationContext context,
-                        JsonParser in,
-                        JsonDeserializer<?> reader,
-                        Object bean,
-                        String key)
-                        throws IOException {
-                    var owners = skipped.computeIfAbsent(key, any -> new HashSet<>());
-                    if (reader instanceof BeanDeserializerBase owner) {
-                        owners.add(owner);
-                    }
-                    in.skipChildren();
-                    return true;
-                }
-            };
-            Object value = binding.reader.withHandler(skipper).readValue(json.text());
+            var unknown = new UnknownKeys(rules.refusesGuesses);
+            Object value = binding.reader.withHandler(unknown).readValue(json.text());
             String rewritten =
                     withAllKeys.writerFor(binding.reader.getValueType()).writeValueAsString(value);
-            findRenames(mapper.readTree(json.text()), mapper.readTree(rewritten), skipped, renames);
+            unknown.check(mapper.readTree(json.text()), mapper.readTree(rewritten));
+            renames.addAll(unknown.renames);
             return value;
         }
     }
 
-    /** Lists the objects that both lack a field and have an unknown key, and refuses one whose field is required. */
-    private static void findRenames(
-            JsonNode given, JsonNode known, Map<String, Set<BeanDeserializerBase>> skipped, List<String> renames)
-            throws IOException {
-        for (int i = 0; given.isArray() && i < given.size(); i++) {
-            findRenames(given.path(i), known.path(i), skipped, renames);
-        }
-        Map<Boolean, List<String>> others = given.propertyStream()
-                .map(Map.Entry::getKey)
-                .filter(key -> !known.has(key))
-                .collect(Collectors.partitioningBy(skipped::containsKey));
-        Iterator<String> aliases = others.get(false).iterator(); // Jackson has read these under other names.
-        for (var field : known.properties()) {
-            String key = !given.has(field.getKey()) && aliases.hasNext() ? aliases.next() : field.getKey();
-            if (!given.has(key) && !others.get(true).isEmpty()) {
-                String unknown = others.get(true).getFirst();
-                String text = renameText(key, unknown) + "; give a renamed field a @JsonAlias";
-                if (skipped.get(unknown).stream()
-                        .anyMatch(owner -> isRequired(owner.findProperty(key), field.getValue()))) {
-                    throw new IOException("it " + text);
-                }
-                renames.add(text);
-            }
-            findRenames(given.path(key), field.getValue(), skipped, renames);
-        }
-    }
-
-    /** A primitive is required unless its class gives it a default other than zero or false. */
-    private static boolean isRequired(BeanProperty field, JsonNode defaultValue) {
-        return field != null && (field.isRequired() || (field.getType().isPrimitive() && defaultValue.asDouble() == 0));
-    }
-
     private static String textOf(Throwable error) {
-        if (error instanceof JsonMappingException e && !e.getPath().isEmpty()) {
+        if (error instanceof JacksonException e && !e.getPath().isEmpty()) {
             return e.getOriginalMessage() + ", in " + e.getPath().getLast();
         }
-        return error instanceof JsonProcessingException e
+        return error instanceof JacksonException e
                 ? e.getOriginalMessage()
                 : Objects.toString(error.getMessage(), error.toString());
     }

@@ -1,16 +1,6 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonIgnore;
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JsonMappingException;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.JsonSerializer;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.ObjectReader;
-import com.fasterxml.jackson.databind.ser.impl.UnknownSerializer;
-import com.fasterxml.jackson.databind.ser.std.BeanSerializerBase;
-import com.fasterxml.jackson.databind.ser.std.EnumSerializer;
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
@@ -19,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -30,11 +21,22 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.PriorityQueue;
+import java.util.Queue;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.PriorityBlockingQueue;
 import java.util.function.Function;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
+import tools.jackson.databind.ObjectReader;
+import tools.jackson.databind.ValueSerializer;
+import tools.jackson.databind.ser.bean.BeanSerializerBase;
+import tools.jackson.databind.ser.impl.UnknownSerializer;
+import tools.jackson.databind.ser.jdk.EnumSerializer;
 
 /** Finds the data that the decoded copy of a value lacks, also where its class has no {@code equals}. */
 @SuppressWarnings("ReferenceEquality") // The equals of an application's class may ignore some of its data.
@@ -75,24 +77,24 @@ final class Differences {
     private final ObjectReader trees;
     private final Map<Class<?>, Form> forms = new ConcurrentHashMap<>();
 
-    /** Whether another class or the loss of any comparator is a difference, as in release 0.4.0. */
+    /** Whether another class or the loss of any comparator is a difference, as below format level 7. */
     private final boolean isFormer;
 
-    Differences(ObjectMapper mapper, boolean isFormer) {
-        this.isFormer = isFormer;
+    Differences(ObjectMapper mapper, Codec.Rules rules) {
+        this.isFormer = !rules.storesSameData();
         this.mapper = mapper;
         this.trees = mapper.reader(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY);
     }
 
     private Form newForm(Class<?> type) {
-        var config = mapper.getDeserializationConfig();
-        var bean = config.introspect(mapper.constructType(type));
+        var config = mapper.deserializationConfig();
+        var bean = mapper._deserializationContext().introspectBeanDescription(mapper.constructType(type));
         var ignored = new HashSet<>(config.getAnnotationIntrospector()
                 .findPropertyIgnoralByName(config, bean.getClassInfo())
                 .getIgnored());
         try {
-            Object writer = mapper.getSerializerProviderInstance().findValueSerializer(type);
-            boolean isBean = ((JsonSerializer<?>) writer).properties().hasNext();
+            ValueSerializer<?> writer = mapper._serializationContext().findValueSerializer(type);
+            boolean isBean = writer.properties().hasNext();
             boolean isJacksons = writer instanceof BeanSerializerBase
                     || writer instanceof UnknownSerializer
                     || writer instanceof EnumSerializer;
@@ -102,7 +104,7 @@ final class Differences {
             List<Field> stored = fieldsOf(type, ignored);
             return new Form(
                     isBean, !isJacksons, stored, isBean && stored.stream().allMatch(Differences::isExact));
-        } catch (JsonMappingException e) {
+        } catch (JacksonException e) {
             return new Form(false, true, fieldsOf(type, ignored), false);
         }
     }
@@ -138,7 +140,7 @@ final class Differences {
 
     /** Returns the path of the first difference and what it is, or null. The text has none of the data. */
     String between(Object value, Object copy) {
-        return between(value, copy, new Losses(Object.class));
+        return between(value, copy, new Losses(Object.class, false));
     }
 
     /** Also notes the losses for which the SDK does not refuse a value. */
@@ -146,7 +148,7 @@ final class Differences {
         if (isScalar(value) && value.equals(copy)) { // Most values are, and a test for an interface is slow.
             return null;
         }
-        if (value == copy || (copy instanceof JsonNode && (value == null || value instanceof JsonNode))) {
+        if (value == copy || (isTree(copy) && (value == null || isTree(value)))) {
             return null;
         }
         if (value instanceof Throwable && copy instanceof Throwable && PassedExceptions.isIn(mapper)) {
@@ -184,6 +186,7 @@ final class Differences {
                     && (isFormer || !(b instanceof LinkedHashMap))) {
                 return " would lose its comparator; copy it into a LinkedHashMap";
             }
+            noteLostOrder(a, b, losses);
             return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), losses);
         }
         if (value instanceof Collection<?> a && copy instanceof Collection<?> b) {
@@ -193,6 +196,7 @@ final class Differences {
                     || (a instanceof PriorityQueue<?> queue && queue.comparator() != null)) {
                 return " would lose its comparator; copy it into a List";
             }
+            noteLostOrder(a, b, losses);
             return ofItems(a, a instanceof Set ? inOrderOf(a, b, item -> item) : b, losses);
         }
         if (value instanceof Object[] a && copy instanceof Object[] b) {
@@ -229,8 +233,11 @@ final class Differences {
             between(optional.orElse(null), copy, losses);
         } else if (value instanceof Object[] items && copy instanceof Collection<?> copies) {
             ofItems(Arrays.asList(items), copies, losses);
+        } else if (value != null && isOfJdk(value.getClass())) {
+            if (!(value instanceof CharSequence) && (copy instanceof String || copy instanceof Number)) {
+                losses.addScalar(value, copy);
+            }
         } else if (value != null
-                && !isOfJdk(value.getClass())
                 && !formOf(value).hasOwnEncoding
                 && (copy == null || isOfJdk(copy.getClass()) || !formOf(copy).hasOwnEncoding)) {
             losses.addClass(value, copy);
@@ -238,6 +245,29 @@ final class Differences {
                 noteLostFields(value, null, "give it @JsonProperty", losses);
             }
         }
+    }
+
+    /** Notes a sorted collection whose copy has the same items, but does not keep them sorted in the same way. */
+    private static void noteLostOrder(Object value, Object copy, Losses losses) {
+        Comparator<?> order = orderOf(value);
+        if (order != null && !order.equals(orderOf(copy))) {
+            // The copy of a naturally sorted map or set still finds its keys, and iterates in their order.
+            boolean misleads =
+                    !order.equals(Comparator.naturalOrder()) || (value instanceof Queue && copy instanceof Queue);
+            losses.addOrder(value, copy, misleads);
+        }
+    }
+
+    /** Returns null for a collection that does not sort its items. */
+    private static Comparator<?> orderOf(Object items) {
+        Comparator<?> natural = Comparator.naturalOrder();
+        return switch (items) {
+            case SortedMap<?, ?> map -> Objects.requireNonNullElse(map.comparator(), natural);
+            case SortedSet<?> set -> Objects.requireNonNullElse(set.comparator(), natural);
+            case PriorityQueue<?> queue -> Objects.requireNonNullElse(queue.comparator(), natural);
+            case PriorityBlockingQueue<?> queue -> Objects.requireNonNullElse(queue.comparator(), natural);
+            default -> null;
+        };
     }
 
     /** Notes the fields that are not zero, and that the copy has not got. Without a copy, it has none. */
@@ -290,18 +320,18 @@ final class Differences {
         }
         try {
             return treeOf(value).equals((a, b) -> isSameScalar(a, b) ? 0 : 1, treeOf(copy));
-        } catch (JsonProcessingException e) {
+        } catch (JacksonException e) {
             return false;
         }
     }
 
     /** Within an erased list, Jackson leaves out the ID of the value's type, as it does for a field of type Object. */
-    private JsonNode treeOf(Object value) throws JsonProcessingException {
+    private JsonNode treeOf(Object value) {
         return trees.readTree(mapper.writeValueAsString(Collections.singletonList(value)));
     }
 
     /** A short decimal that is too small for a double counts as its rounded copy, because released programs may store one. */
-    private static boolean isSameScalar(JsonNode value, JsonNode copy) {
+    static boolean isSameScalar(JsonNode value, JsonNode copy) {
         if (!value.isNumber() || !copy.isNumber()) {
             return value.equals(copy);
         }
@@ -329,6 +359,10 @@ final class Differences {
             }
         }
         return null;
+    }
+
+    private static boolean isTree(Object value) {
+        return value instanceof JsonNode || Jackson2.isTree(value);
     }
 
     private static boolean isScalar(Object value) {

@@ -1,6 +1,5 @@
 package fusee;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import fusee.errors.ConfigException;
 import fusee.errors.EngineStoppedException;
 import java.nio.file.Path;
@@ -16,6 +15,7 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
+import tools.jackson.databind.node.ObjectNode;
 
 /**
  * This program's workflows, together with the host process that makes them durable.

@@ -5,7 +5,6 @@ import fusee.errors.DecodeException;
 import fusee.errors.EncodeException;
 import fusee.errors.PayloadException;
 import fusee.errors.PayloadTooLargeException;
-import java.io.IOException;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.MethodType;
 import java.lang.reflect.Constructor;
@@ -123,15 +122,14 @@ final class ExceptionState {
         }
         Json json = value instanceof Enum<?> constant && field.getType().isInterface()
                 ? Json.of(new Constant(constant.getDeclaringClass().getName(), constant.name()))
-                : codec.encode(value, field.getGenericType());
+                : codec.encodeDetail(value, field.getGenericType());
         if (json.text().length() > FIELD_LENGTH_MAX) {
             throw new PayloadTooLargeException("it has over 16 KiB", null);
         }
         return json;
     }
 
-    Throwable read(Wire.Failure failure, Throwable cause, Codec codec)
-            throws ReflectiveOperationException, IOException {
+    Throwable read(Wire.Failure failure, Throwable cause, Codec codec) throws ReflectiveOperationException {
         Map<String, Json> data = Json.isNull(failure.data) ? Map.of() : failure.data.members();
         var arguments = new Object[constructor.getParameterCount()];
         arguments[0] = data.containsKey(BASE_MESSAGE)
@@ -157,7 +155,7 @@ final class ExceptionState {
                 throw new DecodeException("the record lacks its field " + field.getKey(), null);
             }
             if (value == null && unknown.isPresent() && run != null) {
-                run.checkRename(failure.type, () -> Codec.renameText(field.getKey(), unknown.get()));
+                run.checkRename(failure.type, () -> UnknownKeys.renameText(field.getKey(), unknown.get()));
             }
             field.getValue().set(copy, read(value, field.getValue(), cause, codec));
         }

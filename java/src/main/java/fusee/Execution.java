@@ -88,7 +88,9 @@ final class Execution {
 
     Execution(Session session, long number, Wire.Event begin) {
         this.session = session;
-        this.codec = session.setup.codec();
+        // The check of an input, which has the number 0, belongs to no run.
+        var rules = number == 0 || begin.formatLevel >= 9 ? Codec.Rules.PRESENT : Codec.Rules.BELOW_LEVEL_9;
+        this.codec = session.setup.codec().with(rules);
         this.number = number;
         this.acceptsEdits = begin.formatLevel >= 7;
         this.passesExceptions = begin.formatLevel >= 8;
@@ -420,7 +422,7 @@ final class Execution {
     }
 
     /**
-     * Encodes what the code passes to a step, a child or a signal. If release 0.4.0 has refused that value in this run, a
+     * Encodes what the code passes to a step, a child or a signal. If a run below level 7 has refused that value, a
      * replay refuses it again, and a patch marks where that ends.
      */
     Json encodeCall(Object value, Type type) {
@@ -428,7 +430,7 @@ final class Execution {
             return codec.encode(value, type);
         }
         try {
-            return codec.former().encode(value, type);
+            return codec.with(Codec.Rules.BELOW_LEVEL_7).encode(value, type);
         } catch (EncodeException refusal) {
             try {
                 Json json = codec.encode(value, type);

@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import fusee.errors.DecodeException;
 import fusee.errors.EngineException;
 import fusee.errors.PayloadTooLargeException;
-import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -135,7 +134,7 @@ final class Failures {
             return link;
         }
         try {
-            Json data = ExceptionState.OF.get(error.getClass()).write(error, codec, this::warn);
+            Json data = ExceptionState.OF.get(error.getClass()).write(error, callersCodec(), this::warn);
             if (data != null && data.text().getBytes(UTF_8).length > DATA_BYTES_MAX) {
                 throw new PayloadTooLargeException("they have over 63 KiB", null);
             }
@@ -145,6 +144,14 @@ final class Failures {
             warn("cannot record the fields of " + link.type + ": " + e.getMessage());
         }
         return link;
+    }
+
+    /** The fields of an exception follow the rules of the run whose code or step calls this. */
+    private Codec callersCodec() {
+        Execution execution = Execution.CURRENT.get();
+        return execution != null
+                ? execution.codec
+                : Step.find().map(step -> step.running).map(Attempt::codec).orElse(codec);
     }
 
     private void warn(String text) {
@@ -201,8 +208,8 @@ final class Failures {
         Class<?> type = own == null ? classOf(failure.type) : null;
         if (type != null) {
             try {
-                return withStack(ExceptionState.OF.get(type).read(failure, cause, codec), failure);
-            } catch (ReflectiveOperationException | IOException | RuntimeException | LinkageError e) {
+                return withStack(ExceptionState.OF.get(type).read(failure, cause, callersCodec()), failure);
+            } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
                 Execution run = Execution.CURRENT.get();
                 if (run != null
                         && e instanceof DecodeException
@@ -231,9 +238,9 @@ final class Failures {
             return false;
         }
         try {
-            ExceptionState.OF.get(type).read(link, null, codec);
+            ExceptionState.OF.get(type).read(link, null, callersCodec());
             return true;
-        } catch (ReflectiveOperationException | IOException | RuntimeException | LinkageError e) {
+        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
             return false;
         }
     }

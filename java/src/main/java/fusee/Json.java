@@ -1,27 +1,8 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
-import com.fasterxml.jackson.core.JsonFactory;
-import com.fasterxml.jackson.core.JsonFactoryBuilder;
-import com.fasterxml.jackson.core.JsonGenerator;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.core.StreamReadConstraints;
-import com.fasterxml.jackson.core.util.JsonRecyclerPools;
-import com.fasterxml.jackson.databind.DeserializationContext;
-import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JsonDeserializer;
-import com.fasterxml.jackson.databind.JsonSerializer;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.PropertyNamingStrategies;
-import com.fasterxml.jackson.databind.SerializationFeature;
-import com.fasterxml.jackson.databind.SerializerProvider;
-import com.fasterxml.jackson.databind.json.JsonMapper;
-import com.fasterxml.jackson.databind.module.SimpleModule;
-import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import fusee.errors.EncodeException;
 import fusee.errors.EngineException;
-import java.io.IOException;
 import java.io.StringWriter;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
@@ -30,6 +11,21 @@ import java.time.temporal.ChronoUnit;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonGenerator;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.TokenStreamFactory;
+import tools.jackson.databind.DeserializationContext;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.ObjectMapper;
+import tools.jackson.databind.PropertyNamingStrategies;
+import tools.jackson.databind.SerializationContext;
+import tools.jackson.databind.ValueDeserializer;
+import tools.jackson.databind.ValueSerializer;
+import tools.jackson.databind.cfg.EnumFeature;
+import tools.jackson.databind.module.SimpleModule;
 
 /**
  * The text of a JSON value. It stays undecoded on its way, so that its numbers keep their digits.
@@ -43,25 +39,23 @@ record Json(String text, WeakReference<Snapshots.Snapshot> snapshot) {
     private static final int EXPONENT_DIGITS_MAX = 2;
 
     /** The mapper for the protocol. The application's values go through a {@link Codec}. */
-    private static final ObjectMapper MAPPER = JsonMapper.builder(newFactory()
+    private static final ObjectMapper MAPPER = Mappers.newBuilder(Mappers.newFactory()
                     .streamReadConstraints(StreamReadConstraints.builder()
                             .maxNumberLength(Integer.MAX_VALUE)
                             .maxNameLength(Integer.MAX_VALUE)
                             .maxStringLength(Integer.MAX_VALUE)
                             .build())
-                    .disable(JsonFactory.Feature.CANONICALIZE_FIELD_NAMES)
+                    .disable(TokenStreamFactory.Feature.CANONICALIZE_PROPERTY_NAMES)
                     .build())
-            .addModule(new JavaTimeModule())
             .addModule(new SimpleModule()
                     .addSerializer(Json.class, writing(Json::text))
                     .addSerializer(Duration.class, writing(duration -> "\"" + micros(duration) + "us\""))
                     .addDeserializer(Json.class, new Copier()))
             .propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE)
-            .defaultPropertyInclusion(
-                    JsonInclude.Value.construct(JsonInclude.Include.NON_NULL, JsonInclude.Include.ALWAYS))
-            .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS)
+            .changeDefaultPropertyInclusion(
+                    _ -> JsonInclude.Value.construct(JsonInclude.Include.NON_NULL, JsonInclude.Include.ALWAYS))
             .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
-            .enable(DeserializationFeature.READ_UNKNOWN_ENUM_VALUES_AS_NULL)
+            .enable(EnumFeature.READ_UNKNOWN_ENUM_VALUES_AS_NULL)
             .build();
 
     Json(String text) {
@@ -78,28 +72,44 @@ record Json(String text, WeakReference<Snapshots.Snapshot> snapshot) {
         return text.hashCode();
     }
 
-    /** By default, Jackson would allocate its buffers anew for the thread of each task. */
-    static JsonFactoryBuilder newFactory() {
-        return new JsonFactoryBuilder().recyclerPool(JsonRecyclerPools.newBoundedPool(16));
-    }
-
     static Json of(Object message) {
         try {
             return new Json(MAPPER.writeValueAsString(message));
-        } catch (JsonProcessingException e) {
+        } catch (JacksonException e) {
             throw new EncodeException(e.getOriginalMessage(), e);
         }
+    }
+
+    /** Reads the value at which a parser stands, or the rest of an object whose type's ID Jackson has taken. */
+    static Json copyOf(JsonParser in) {
+        if (in.currentToken().isNumeric() || in.currentToken().isBoolean()) {
+            return new Json(in.getString());
+        }
+        var text = new StringWriter();
+        try (JsonGenerator out = MAPPER.createGenerator(text)) {
+            if (in.hasToken(JsonToken.PROPERTY_NAME) || in.hasToken(JsonToken.END_OBJECT)) {
+                out.writeStartObject();
+            }
+            do {
+                if (in.currentToken().isNumeric()) {
+                    out.writeNumber(in.getString());
+                } else {
+                    out.copyCurrentEvent(in);
+                }
+            } while (!out.streamWriteContext().inRoot() && in.nextToken() != null);
+        }
+        return new Json(text.toString());
     }
 
     <T> T as(Class<T> type) {
         try {
             return MAPPER.readValue(text, type);
-        } catch (JsonProcessingException e) {
+        } catch (JacksonException e) {
             throw new EngineException("this answer is not from Fusee: %.200s".formatted(text), e);
         }
     }
 
-    Map<String, Json> members() throws JsonProcessingException {
+    Map<String, Json> members() {
         return MAPPER.readerForMapOf(Json.class).readValue(text);
     }
 
@@ -162,32 +172,19 @@ record Json(String text, WeakReference<Snapshots.Snapshot> snapshot) {
         return true;
     }
 
-    private static <T> JsonSerializer<T> writing(Function<T, String> toJson) {
-        return new JsonSerializer<>() {
+    private static <T> ValueSerializer<T> writing(Function<T, String> toJson) {
+        return new ValueSerializer<>() {
             @Override
-            public void serialize(T value, JsonGenerator out, SerializerProvider provider) throws IOException {
+            public void serialize(T value, JsonGenerator out, SerializationContext context) {
                 out.writeRawValue(toJson.apply(value));
             }
         };
     }
 
-    private static final class Copier extends JsonDeserializer<Json> {
+    private static final class Copier extends ValueDeserializer<Json> {
         @Override
-        public Json deserialize(JsonParser in, DeserializationContext context) throws IOException {
-            if (in.currentToken().isNumeric() || in.currentToken().isBoolean()) {
-                return new Json(in.getText());
-            }
-            var text = new StringWriter();
-            try (JsonGenerator out = MAPPER.getFactory().createGenerator(text)) {
-                do {
-                    if (in.currentToken().isNumeric()) {
-                        out.writeNumber(in.getText());
-                    } else {
-                        out.copyCurrentEvent(in);
-                    }
-                } while (!out.getOutputContext().inRoot() && in.nextToken() != null);
-            }
-            return new Json(text.toString());
+        public Json deserialize(JsonParser in, DeserializationContext context) {
+            return copyOf(in);
         }
 
         @Override

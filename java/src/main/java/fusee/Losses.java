@@ -1,11 +1,9 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonValue;
-import com.fasterxml.jackson.databind.JsonDeserializer;
-import com.fasterxml.jackson.databind.JsonSerializer;
-import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
-import com.fasterxml.jackson.databind.annotation.JsonSerialize;
+import java.lang.annotation.Annotation;
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
 import java.lang.reflect.Type;
@@ -18,6 +16,7 @@ import java.util.stream.Stream;
 /** The state of one comparison: the losses that do not stop a value from being stored, for {@code lossy-value}. */
 final class Losses {
     private static final String LOSSY_VALUE = "lossy-value";
+    private static final String LOST_CLASS = "lost-class";
     private static final int LOSSES_MAX = 10;
 
     /** A row of JDBC has the classes of its driver under Object, and Kotlin's own are like those of the JDK. */
@@ -31,10 +30,12 @@ final class Losses {
     Field field;
 
     private final Type type;
+    private final boolean includesJdk;
     private Set<Loss> found = Set.of();
 
-    Losses(Type type) {
+    Losses(Type type, boolean includesJdk) {
         this.type = type;
+        this.includesJdk = includesJdk;
     }
 
     /** The code of a diagnostic, and a text that has none of the data. */
@@ -50,11 +51,33 @@ final class Losses {
         if (isOfUser(lost) && !onlyInitializes(lost, copy)) {
             boolean isUndeclared = copy != null && copy.getClass().getName().startsWith("java.");
             add(
-                    isUndeclared ? "lost-class" : LOSSY_VALUE,
+                    isUndeclared ? LOST_CLASS : LOSSY_VALUE,
                     "a " + lost.getName() + " would come back as "
                             + (copy == null ? "null" : "a " + copy.getClass().getName())
                             + "; declare its exact class, or give the declared type @JsonTypeInfo and @JsonSubTypes");
         }
+    }
+
+    /** Notes that a scalar of the JDK comes back as another number or as a text, which no longer equals it. */
+    void addScalar(Object value, Object copy) {
+        if (includesJdk) {
+            add(LOSSY_VALUE, changeOf(value, copy) + "; declare its class, as in a record");
+        }
+    }
+
+    /** Notes that the copy of a sorted collection does not sort. It misleads if its present items behave differently. */
+    void addOrder(Object value, Object copy, boolean misleads) {
+        if (includesJdk) {
+            add(
+                    misleads ? LOSSY_VALUE : LOST_CLASS,
+                    changeOf(value, copy) + " that lacks its ordering; declare a naturally sorted one as its own class,"
+                            + " and copy any other into a List or a LinkedHashMap");
+        }
+    }
+
+    private static String changeOf(Object value, Object copy) {
+        return "a " + value.getClass().getTypeName() + " would come back as a "
+                + copy.getClass().getName();
     }
 
     /** Notes that the copy lacks the value of a field. */
@@ -84,15 +107,26 @@ final class Losses {
     }
 
     private static boolean hasOwnEncoding(Field field) {
-        JsonSerialize writer = field.getAnnotation(JsonSerialize.class);
-        JsonDeserialize reader = field.getAnnotation(JsonDeserialize.class);
         return field.isAnnotationPresent(JsonValue.class)
-                || (writer != null
-                        && (writer.using() != JsonSerializer.None.class
-                                || writer.contentUsing() != JsonSerializer.None.class))
-                || (reader != null
-                        && (reader.using() != JsonDeserializer.None.class
-                                || reader.contentUsing() != JsonDeserializer.None.class));
+                || Stream.of(field.getAnnotations()).anyMatch(Losses::namesCode);
+    }
+
+    /** Reports whether an annotation of Jackson 2 or 3 names a serializer or a deserializer. */
+    private static boolean namesCode(Annotation annotation) {
+        Class<?> kind = annotation.annotationType();
+        if (!kind.getName().matches(".*\\.jackson\\.databind\\.annotation\\.Json(Des|S)erialize")) {
+            return false;
+        }
+        try {
+            for (Method element : List.of(kind.getMethod("using"), kind.getMethod("contentUsing"))) {
+                if (!element.invoke(annotation).equals(element.getDefaultValue())) {
+                    return true;
+                }
+            }
+            return false;
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException(e);
+        }
     }
 
     /** Reports whether a class is neither a platform's nor generated, as the proxies of Spring and Hibernate are. */

@@ -1,11 +1,11 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonValue;
-import com.fasterxml.jackson.core.io.JsonStringEncoder;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import tools.jackson.core.io.JsonStringEncoder;
 
 /** A JSON object for the engine. {@link Wire} has a subclass for each message and command. */
 class Message {

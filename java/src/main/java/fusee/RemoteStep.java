@@ -1,7 +1,7 @@
 package fusee;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import java.lang.reflect.Type;
+import tools.jackson.core.type.TypeReference;
 
 /**
  * A step that the {@linkplain StepWorker step workers} of a pool run, in any language, or the engines that

@@ -2,13 +2,6 @@ package fusee;
 
 import com.fasterxml.jackson.annotation.JacksonAnnotation;
 import com.fasterxml.jackson.annotation.JacksonAnnotationsInside;
-import com.fasterxml.jackson.core.StreamReadConstraints;
-import com.fasterxml.jackson.core.util.InternCache;
-import com.fasterxml.jackson.databind.DeserializationContext;
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.JsonMappingException;
-import com.fasterxml.jackson.databind.SerializerProvider;
-import com.fasterxml.jackson.databind.deser.BeanDeserializer;
 import java.io.Serializable;
 import java.lang.annotation.Annotation;
 import java.lang.invoke.MethodType;
@@ -30,6 +23,12 @@ import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.util.InternCache;
+import tools.jackson.databind.DeserializationContext;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.SerializationContext;
+import tools.jackson.databind.deser.bean.BeanDeserializer;
 
 /**
  * Copies the values of a plain type without JSON. A plain type consists of records without Jackson's annotations, lists,
@@ -81,10 +80,10 @@ abstract class Shape {
                     day -> LocalDate.of(day.getYear(), day.getMonth(), day.getDayOfMonth())));
 
     /** Returns the shape of a type under the default mapper, or null if the type is not plain. */
-    static Shape of(JavaType type, DeserializationContext readers, SerializerProvider writers) {
+    static Shape of(JavaType type, DeserializationContext readers, SerializationContext writers) {
         try {
             return new Finder(readers, writers).find(type);
-        } catch (Declined | JsonMappingException | RuntimeException e) {
+        } catch (Declined | RuntimeException e) {
             return null;
         }
     }
@@ -197,9 +196,7 @@ abstract class Shape {
         }
 
         private static boolean isPlain(Object value) {
-            return value instanceof Map
-                    && Differences.isOfJdk(value.getClass())
-                    && !(value instanceof SortedMap<?, ?> sorted && sorted.comparator() != null);
+            return value instanceof Map && Differences.isOfJdk(value.getClass()) && !(value instanceof SortedMap);
         }
 
         @Override
@@ -291,15 +288,15 @@ abstract class Shape {
         private static final int RECORDS_MAX = 200;
 
         private final DeserializationContext readers;
-        private final SerializerProvider writers;
+        private final SerializationContext writers;
         private final Map<JavaType, Shape> records = new HashMap<>();
 
-        Finder(DeserializationContext readers, SerializerProvider writers) {
+        Finder(DeserializationContext readers, SerializationContext writers) {
             this.readers = readers;
             this.writers = writers;
         }
 
-        Shape find(JavaType type) throws Declined, JsonMappingException {
+        Shape find(JavaType type) throws Declined {
             Class<?> raw = type.getRawClass();
             if (raw == List.class) {
                 return new OfList(find(type.getContentType()));
@@ -319,7 +316,7 @@ abstract class Shape {
         }
 
         /** Takes a record only if Jackson writes each field, and passes it to the canonical constructor. */
-        private Shape ofRecord(JavaType type) throws Declined, JsonMappingException {
+        private Shape ofRecord(JavaType type) throws Declined {
             require(records.size() < RECORDS_MAX && hasDefaultForm(type.getRawClass()));
             if (!(readers.findRootValueDeserializer(type) instanceof BeanDeserializer reader)
                     || reader.getValueInstantiator().getWithArgsCreator() == null

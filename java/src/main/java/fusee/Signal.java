@@ -1,8 +1,8 @@
 package fusee;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import java.lang.reflect.Type;
 import java.util.Objects;
+import tools.jackson.core.type.TypeReference;
 
 /**
  * The name and the type of a message to a run. The run buffers a signal until its code reads it. One whose value is

@@ -1,8 +1,5 @@
 package fusee;
 
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.type.TypeFactory;
-import com.fasterxml.jackson.datatype.jdk8.Jdk8TypeModifier;
 import java.io.Serializable;
 import java.lang.invoke.MethodType;
 import java.lang.invoke.SerializedLambda;
@@ -17,10 +14,12 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.stream.Stream;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.type.TypeFactory;
 
 /** The types of a function's input and result. Java erases them, but a serializable lambda tells of its method. */
 record Signature(Type input, Type output) {
-    private static final TypeFactory TYPES = TypeFactory.defaultInstance().withModifier(new Jdk8TypeModifier());
+    private static final TypeFactory TYPES = TypeFactory.createDefaultInstance();
 
     /** A function whose types the application has stated. */
     record Typed<I, O>(Signature signature, Step.Function<I, O> function) implements Step.Function<I, O> {

@@ -1,10 +1,9 @@
 package fusee;
 
-import com.fasterxml.jackson.databind.ObjectWriter;
-import java.io.IOException;
 import java.lang.ref.WeakReference;
 import java.util.concurrent.atomic.AtomicReferenceArray;
 import java.util.function.BiConsumer;
+import tools.jackson.databind.ObjectWriter;
 
 /**
  * The short path of a {@link Codec} for one plain type. The JSON of a value refers to a snapshot of it, from which this
@@ -45,11 +44,7 @@ final class Snapshots {
             String text = writer.writeValueAsString(copy);
             copies.accept(text, copy);
             return new Json(text, new WeakReference<>(new Snapshot(shape, parts)));
-        } catch (Shape.Declined
-                | ReflectiveOperationException
-                | IOException
-                | RuntimeException
-                | StackOverflowError e) {
+        } catch (Shape.Declined | ReflectiveOperationException | RuntimeException | StackOverflowError e) {
             return null;
         }
     }

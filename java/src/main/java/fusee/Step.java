@@ -2,7 +2,6 @@ package fusee;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import fusee.errors.PayloadTooLargeException;
 import fusee.errors.StepCancelledException;
 import java.io.Serializable;
@@ -11,6 +10,7 @@ import java.util.Collections;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import tools.jackson.core.type.TypeReference;
 
 /**
  * One call of a step's function. The function gets it from {@link #current}, and may pass it to other threads.

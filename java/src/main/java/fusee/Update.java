@@ -1,7 +1,7 @@
 package fusee;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import java.lang.reflect.Type;
+import tools.jackson.core.type.TypeReference;
 
 /**
  * The name and the types of a request that changes a run.

@@ -7,10 +7,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
-import com.fasterxml.jackson.core.type.TypeReference;
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.PropertyNamingStrategies;
-import com.fasterxml.jackson.databind.type.TypeFactory;
 import java.lang.reflect.Field;
 import java.lang.reflect.RecordComponent;
 import java.lang.reflect.Type;
@@ -34,11 +30,15 @@ import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.PropertyNamingStrategies;
+import tools.jackson.databind.type.TypeFactory;
 
 /** Compares the short path for plain types with the general path, on seeded random values. */
 class SnapshotsTest {
     private static final int SEEDS = Integer.getInteger("seeds", 400);
-    private static final TypeFactory TYPES = TypeFactory.defaultInstance();
+    private static final TypeFactory TYPES = TypeFactory.createDefaultInstance();
 
     enum State {
         NEW,
@@ -196,7 +196,7 @@ class SnapshotsTest {
 
     @Test
     void aChangedMapperTakesTheGeneralPath() {
-        var snake = new Codec(mapper -> mapper.setPropertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE));
+        var snake = new Codec(mapper -> mapper.propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE));
         assertNull(snake.encode(new Line("a", 1, 2, 3, true), Line.class).snapshot());
     }
 

@@ -2,7 +2,8 @@ package libraries;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.core.type.TypeReference;
+import tools.jackson.core.type.TypeReference;
+import fusee.DiagnosticAction;
 import fusee.Engine;
 import fusee.Step;
 import jakarta.persistence.ElementCollection;
@@ -48,7 +49,8 @@ class RowsTest {
                     '2030-01-02'::date AS day, '03:04:05'::time AS hour, '{"a": 1}'::jsonb AS extra, '3 days'::interval AS gap
                 """;
         var rows = new TypeReference<List<Map<String, Object>>>() {};
-        String text = Runs.textOf(Engine.builder(), ctx -> {
+        var builder = Engine.builder().diagnostic("lossy-value", DiagnosticAction.WARN);
+        String text = Runs.textOf(builder, ctx -> {
             var row = ctx.step("load", Step.typed(rows, () -> jdbc.queryForList(query)))
                     .get(0);
             row.compute("gap", (key, interval) -> ((Map<?, ?>) interval).get("days"));

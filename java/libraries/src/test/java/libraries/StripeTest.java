@@ -3,13 +3,13 @@ package libraries;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.core.JsonGenerator;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.databind.DeserializationContext;
-import com.fasterxml.jackson.databind.JsonDeserializer;
-import com.fasterxml.jackson.databind.JsonSerializer;
-import com.fasterxml.jackson.databind.SerializerProvider;
-import com.fasterxml.jackson.databind.module.SimpleModule;
+import tools.jackson.core.JsonGenerator;
+import tools.jackson.core.JsonParser;
+import tools.jackson.databind.DeserializationContext;
+import tools.jackson.databind.ValueDeserializer;
+import tools.jackson.databind.ValueSerializer;
+import tools.jackson.databind.SerializationContext;
+import tools.jackson.databind.module.SimpleModule;
 import com.stripe.Stripe;
 import com.stripe.StripeClient;
 import com.stripe.exception.CardException;
@@ -35,16 +35,15 @@ class StripeTest {
             {"error": {"type": "card_error", "code": "card_declined", "decline_code": "lost_card", "message": "no"}}""";
 
     private static final SimpleModule INTENTS = new SimpleModule()
-            .addSerializer(PaymentIntent.class, new JsonSerializer<>() {
+            .addSerializer(PaymentIntent.class, new ValueSerializer<>() {
                 @Override
-                public void serialize(PaymentIntent value, JsonGenerator out, SerializerProvider provider)
-                        throws IOException {
+                public void serialize(PaymentIntent value, JsonGenerator out, SerializationContext context) {
                     out.writeRawValue(value.toJson());
                 }
             })
-            .addDeserializer(PaymentIntent.class, new JsonDeserializer<>() {
+            .addDeserializer(PaymentIntent.class, new ValueDeserializer<>() {
                 @Override
-                public PaymentIntent deserialize(JsonParser in, DeserializationContext context) throws IOException {
+                public PaymentIntent deserialize(JsonParser in, DeserializationContext context) {
                     return ApiResource.GSON.fromJson(context.readTree(in).toString(), PaymentIntent.class);
                 }
             });
@@ -77,7 +76,7 @@ class StripeTest {
                                 .build());
         server.start();
         try {
-            String text = Runs.textOf(Engine.builder().mapper(mapper -> mapper.registerModule(INTENTS)), ctx -> {
+            String text = Runs.textOf(Engine.builder().mapper(mapper -> mapper.addModule(INTENTS)), ctx -> {
                 PaymentIntent paid = ctx.step("charge", charge, 990L);
                 try {
                     return ctx.step("charge", charge, 5L);

@@ -2,8 +2,8 @@ package libraries
 
 import com.fasterxml.jackson.annotation.JsonProperty
 import com.fasterxml.jackson.annotation.JsonTypeInfo
-import com.fasterxml.jackson.module.kotlin.jacksonTypeRef
-import com.fasterxml.jackson.module.kotlin.registerKotlinModule
+import tools.jackson.module.kotlin.jacksonTypeRef
+import tools.jackson.module.kotlin.kotlinModule
 import fusee.Context
 import fusee.Engine
 import fusee.Step
@@ -71,7 +71,7 @@ fun mail(line: Line) = require(line.cents > 0)
 class KotlinTest {
     private fun textOf(code: (Context) -> Any?): String =
         Runs.textOf(
-            Engine.builder().mapper { it.registerKotlinModule() }.throwCheckedExceptions(),
+            Engine.builder().mapper { it.addModule(kotlinModule()) }.throwCheckedExceptions(),
             code,
         )
 
@@ -153,6 +153,6 @@ class KotlinTest {
             assertThrows<Throwable> {
                 Runs.textOf(Engine.builder()) { ctx -> ctx.step("line", ::lineOf, "tea") }
             }
-        assertTrue("it.registerKotlinModule()" in "$error", "$error")
+        assertTrue("it.addModule(kotlinModule())" in "$error", "$error")
     }
 }

@@ -1,6 +1,5 @@
 package fusee.conformance;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import fusee.Context;
 import fusee.RemoteStep;
 import java.math.BigDecimal;
@@ -10,6 +9,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
+import tools.jackson.core.type.TypeReference;
 
 /** The instructions {@code decode} and {@code encode} for one type that crosses languages. */
 record Converter<T>(TypeReference<T> type, Function<String, T> parse, Function<T, Object> show) {

@@ -1,9 +1,5 @@
 package fusee.conformance;
 
-import com.fasterxml.jackson.core.type.TypeReference;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.NullNode;
 import fusee.Retry;
 import java.lang.reflect.Method;
 import java.time.Duration;
@@ -13,6 +9,10 @@ import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
+import tools.jackson.databind.node.NullNode;
 
 /** An instruction or a request. Which fields it has depends on its kind. */
 record Fields(JsonNode node) {
@@ -43,15 +43,15 @@ record Fields(JsonNode node) {
     }
 
     String text(String name) {
-        return node.path(name).asText();
+        return node.path(name).asString("");
     }
 
     boolean is(String name) {
-        return node.path(name).booleanValue();
+        return node.path(name).booleanValue(false);
     }
 
     int number(String name) {
-        return node.path(name).intValue();
+        return node.path(name).intValue(0);
     }
 
     Fields at(String name) {

@@ -2,8 +2,6 @@ package fusee.conformance;
 
 import static fusee.conformance.Fields.json;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.NullNode;
 import fusee.ApplicationException;
 import fusee.CancelledException;
 import fusee.Child;
@@ -33,6 +31,8 @@ import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.NullNode;
 
 /** Executes the instructions of a workflow, or of one call of a handler. */
 final class Interpreter {
@@ -210,7 +210,7 @@ final class Interpreter {
             case "on_signal" -> ctx.onSignal(Main.signal(it), value -> handle(it, value));
             case "on_query" ->
                 ctx.onQuery(Query.of(name, JsonNode.class, JsonNode.class), value -> {
-                    require(!value.asText().equals("bad"), "a bad query");
+                    require(!value.asString("").equals("bad"), "a bad query");
                     return json(List.of(value, state.seen));
                 });
             case "on_update" ->
@@ -227,7 +227,7 @@ final class Interpreter {
                 state.end = () -> ctx.continueAsNew(
                         Main.workflow(ctx.info().workflow()),
                         value(it, "input"),
-                        it.get("version").textValue());
+                        it.get("version").stringValue(null));
             case "if_input" -> execute(it.at(input.equals(it.get("equals")) ? "then" : "else"));
             case "patched" -> execute(it.at(ctx.patched(name) ? "then" : "else"));
             case "try" -> attempt(it);

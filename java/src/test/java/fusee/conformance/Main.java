@@ -2,7 +2,6 @@ package fusee.conformance;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import fusee.AcceptedUpdate;
 import fusee.BaseBuilder;
 import fusee.Engine;
@@ -35,6 +34,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.function.Supplier;
+import tools.jackson.databind.JsonNode;
 
 /** Answers the conformance suite's runner through the SDK's public API. conformance/README.md defines the requests. */
 public final class Main {
@@ -173,7 +173,7 @@ public final class Main {
         if (it.is("logs")) {
             java.util.logging.Logger.getLogger("").addHandler(new java.util.logging.ConsoleHandler());
         }
-        if (it.get("config").isTextual()) {
+        if (it.get("config").isString()) {
             builder.configFile(Path.of(it.text("config")));
         }
         it.at("queues").items().forEach(queue -> builder.queue(queue.applyTo(RunQueue.of(queue.text("name")), "name")));
@@ -207,7 +207,7 @@ public final class Main {
     private static JsonNode update(Fields it) {
         var update = Update.of(it.text("name"), JsonNode.class, JsonNode.class);
         Supplier<AcceptedUpdate<JsonNode>> send = () ->
-                run(it).startUpdate(update, it.get("value"), it.get("update_id").textValue());
+                run(it).startUpdate(update, it.get("value"), it.get("update_id").stringValue(null));
         if (it.is("is_deferred")) {
             var _ = CompletableFuture.supplyAsync(send, THREADS);
             return null;

@@ -1,6 +1,5 @@
 package fusee.conformance;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import fusee.ApplicationException;
 import fusee.Completion;
 import fusee.NonRetryable;
@@ -12,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
+import tools.jackson.databind.JsonNode;
 
 /** The functions of steps, and what the request {@code look} reports of them. */
 final class Steps {

@@ -302,15 +302,15 @@ class DiagnosticsTest extends Scripts {
 
     @Test
     void aReplayTestReportsALikelyRename() throws Exception {
-        record Before(String note) {}
-        record After(String comment) {}
-        String id = register(ctx -> ctx.step("ask", () -> new Before("yes")) != null);
+        record Before(String by, String note) {}
+        record After(String by, String comment) {}
+        String id = register(ctx -> ctx.step("ask", () -> new Before("ann", "yes")) != null);
         try (Engine engine = builder().directory(folder.resolve("data")).open()) {
             engine.start(SCRIPT, id, 0).result();
         }
         Path export = folder.resolve("export");
         fusee("export", export, "--dir", folder.resolve("data"));
-        SCRIPTS.put(id, ctx -> ctx.step("ask", () -> new After("yes")) != null);
+        SCRIPTS.put(id, ctx -> ctx.step("ask", () -> new After("ann", "yes")) != null);
         TestEngine.replay(builder().strict(false), export);
         contains(
                 LOG.stream().filter(line -> line.contains(id)).toList(),

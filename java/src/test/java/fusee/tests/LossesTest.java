@@ -22,15 +22,12 @@ import fusee.Update;
 import fusee.Workflow;
 import fusee.errors.EncodeException;
 import fusee.errors.RunNotFoundException;
-import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -166,10 +163,10 @@ class LossesTest extends Scripts {
     }
 
     @Test
-    void ownEncodingsAndTheClassesOfTheJdkAreNoLoss() {
+    void ownEncodingsAndPlainJsonAreNoLoss() {
         assertEquals("", loss(Payment.class, new Card("4")));
         assertEquals("", loss(Entry.class, new Entry() {}));
-        var values = List.of(new Email("a"), 5L, BigDecimal.ONE, new UUID(0, 1), TimeUnit.DAYS, new int[1]);
+        var values = List.of(new Email("a"), 5, Long.MAX_VALUE, 0.5, true, new int[1]);
         assertEquals("", loss(Box.class, new Box(values)));
     }
 

@@ -43,7 +43,7 @@ class ManualTest extends Scripts {
         compile(folder.resolve("Examples.java"), source + "}");
     }
 
-    /** The later blocks of the page are members of the first one's class. */
+    /** The second block of the page has the imports of the later ones, which are members of the first one's class. */
     @Test
     void theCodeOfThePageCompilesAndItsTestsPass(@TempDir Path folder) throws Exception {
         String page = Files.readString(Path.of("../docs/languages/java.md"));
@@ -52,8 +52,6 @@ class ManualTest extends Scripts {
                 .results()
                 .map(it -> it.group(1))
                 .toList();
-        String imports =
-                "import com.fasterxml.jackson.core.type.TypeReference; import fusee.errors.*; import java.util.*; import org.slf4j.MDC; import org.junit.jupiter.api.*; import static org.junit.jupiter.api.Assertions.*;";
         String cart = """
                 @Test void cart() {
                     try (var engine = TestEngine.open(Engine.builder().workflow(CART, (ctx, total) -> new Cart().run(ctx, total)))) {
@@ -62,8 +60,8 @@ class ManualTest extends Scripts {
                 }""";
         compile(
                 folder.resolve("Shop.java"),
-                imports + blocks.get(0).replaceFirst("}\\s*\\z", "")
-                        + String.join("\n", blocks.subList(1, blocks.size())) + cart + "}");
+                blocks.get(1) + blocks.get(0).replaceFirst("}\\s*\\z", "")
+                        + String.join("\n", blocks.subList(2, blocks.size())) + cart + "}");
         try (var loader = new URLClassLoader(
                 new URL[] {folder.toUri().toURL()}, getClass().getClassLoader())) {
             Class<?> shop = loader.loadClass("Shop");

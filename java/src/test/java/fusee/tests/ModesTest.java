@@ -50,7 +50,7 @@ class ModesTest extends Scripts {
                     return ctx.step(fail, null);
                 } catch (Declined e) {
                     record Row(Map<String, Object> cells) {}
-                    Row row = ctx.step("row", () -> new Row(Map.of("code", e.code)));
+                    Row row = ctx.step("row", () -> new Row(Map.of("code", (int) e.code)));
                     return ctx.step(echo, "classified " + row.cells.get("code"));
                 }
             });

@@ -2,7 +2,6 @@ package fusee.tests;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.core.type.TypeReference;
 import fusee.Client;
 import fusee.Context;
 import fusee.DiagnosticAction;
@@ -27,6 +26,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.core.type.TypeReference;
 
 /** Values on each route of a real engine, and results that cannot be stored. */
 class ResultsTest extends Scripts {
@@ -66,7 +66,7 @@ class ResultsTest extends Scripts {
     }
 
     private static Map<String, Object> add(Map<String, Object> row) {
-        return Map.of("cents", ((Number) row.get("cents")).longValue() + 1);
+        return Map.of("cents", (Integer) row.get("cents") + 1);
     }
 
     private static Map<String, Object> relay(Context ctx, Map<String, Object> row) {
@@ -83,10 +83,16 @@ class ResultsTest extends Scripts {
     }
 
     @Test
-    void aSmallLongPassesInAMap() {
+    void aMapPassesOnEachRoute() {
         var run = start(client, ctx -> ctx.child(RELAY, "relay", ctx.step("add", ResultsTest::add, ctx.waitFor(MORE))));
-        run.signal(MORE, Map.of("cents", 990L));
+        run.signal(MORE, Map.of("cents", 990));
         assertEquals("{cents=994}", run.result());
+    }
+
+    @Test
+    void aLongInAMapHoldsTheRunBeforeItsCodeSeesAnInteger() {
+        var run = start(engine, ctx -> ctx.step("load", Step.typed(ROW, () -> Map.of("cents", 990L))));
+        contains(heldText(run), "java.lang.Long would come back as a java.lang.Integer", "lossy-value");
     }
 
     @Test

@@ -7,10 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
-import com.fasterxml.jackson.core.type.TypeReference;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import fusee.DiagnosticAction;
 import fusee.Query;
 import fusee.RemoteStep;
 import fusee.Retry;
@@ -50,10 +47,15 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
+import tools.jackson.databind.node.JsonNodeFactory;
 
 class ValuesTest extends Scripts {
+    /** The tests also look at the copies of untyped values, which the default holds as lossy. */
     @AutoClose
-    static final TestEngine engine = TestEngine.open(builder());
+    static final TestEngine engine = TestEngine.open(builder().diagnostic("lossy-value", DiagnosticAction.WARN));
 
     record Quote(long cents, String note) {
         public boolean isFree() {
@@ -165,7 +167,8 @@ class ValuesTest extends Scripts {
             var list = new TypeReference<List<java.sql.Date>>() {};
             for (String zone : zones) {
                 TimeZone.setDefault(TimeZone.getTimeZone(zone));
-                try (TestEngine own = TestEngine.open(Scripts.builder())) {
+                try (TestEngine own =
+                        TestEngine.open(Scripts.builder().diagnostic("lossy-value", DiagnosticAction.WARN))) {
                     var day = java.sql.Date.valueOf("2030-02-01");
                     var due = new Due(List.of(day), Optional.of(day), day);
                     Run<String> run = Scripts.start(
@@ -310,7 +313,7 @@ class ValuesTest extends Scripts {
         assertEquals(new Quote(5, null), read("{\"cents\":5}", Quote.class));
         assertEquals(new Quote(5, "a"), read("{\"cents\":5,\"note\":\"a\",\"old\":1}", Quote.class));
         assertEquals(new Quote(5, null), read("{\"cents\":5,\"text\":\"a\"}", Quote.class));
-        assertEquals("4 legs", read("{\"age\":2}", Animal.class).toString());
+        assertEquals("4 legs", read("{\"age\":2,\"breed\":\"a\"}", Dog.class).toString());
     }
 
     @ParameterizedTest

@@ -4,7 +4,7 @@ import static manual.Messages.APPROVED;
 import static manual.Messages.EXPENSE;
 import static manual.Timers.TRIAL;
 
-import com.fasterxml.jackson.core.type.TypeReference;
+import tools.jackson.core.type.TypeReference;
 
 import fusee.Child;
 import fusee.ChildOptions;

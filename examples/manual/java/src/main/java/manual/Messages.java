@@ -1,6 +1,6 @@
 package manual;
 
-import com.fasterxml.jackson.core.type.TypeReference;
+import tools.jackson.core.type.TypeReference;
 
 import fusee.Client;
 import fusee.Completion;

@@ -10,7 +10,7 @@ import static java.time.Duration.ofDays;
 import static java.time.Duration.ofHours;
 import static java.time.Duration.ofMinutes;
 
-import com.fasterxml.jackson.databind.JsonNode;
+import tools.jackson.databind.JsonNode;
 
 import fusee.Engine;
 import fusee.Reuse;
@@ -481,7 +481,7 @@ class GuideTest {
                 run(Values.OVERDUE, new Values.Invoice(List.of("tea"), 990, due)));
         var stored = Map.of("part", "1/3", "customer", Map.of("name", "acme"));
         JsonNode json = run(Workflow.of("share", Object.class, JsonNode.class), stored);
-        assertEquals("1/3", json.get("part").asText());
+        assertEquals("1/3", json.get("part").asString());
         assertEquals(
                 new Share(new Values.Fraction(1, 3), new Values.Customer("acme", null)),
                 engine.get(SHARE, "share-1").result());
