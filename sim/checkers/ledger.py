@@ -56,6 +56,9 @@ class Ledger:
 
     # ---------------------------------------------------------------- outputs
 
+    def on_failing(self, operation: str, attempt: int) -> None:
+        """Note that the call which `on_input` has just checked will raise an error."""
+
     def on_input(
         self,
         key: str,

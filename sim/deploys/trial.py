@@ -182,8 +182,7 @@ class DeployTrial:
             await self.world.sleep(0 if plan.arrival == "lag" else FILLER_S)
         await self._place_orders(runners[first], range(EARLY_ORDERS, ORDERS))
         await self.world.sleep(PASS_S + 1)  # The orders are parked by then.
-        is_remembered = plan.format_level >= 8
-        self._checker.remembers_old = is_remembered and plan.build in BAD_BUILDS
+        self._checker.remembers_old = plan.build in BAD_BUILDS
         for machine in new:
             machine.check_limit_s = plan.limit_s
             if machine is new[0] and plan.arrival:
@@ -317,8 +316,7 @@ class DeployTrial:
         await self.world.sleep(PASS_S)
         if (states := set(map(_state_of, new))) != {DeployState.ACCEPTED}:
             self._blame(f"an accepted build has the verdicts {states}")
-        is_remembered = self._plan.format_level >= 8
-        if is_remembered and self._plan.build in CHANGED_INPUTS:
+        if self._plan.build in CHANGED_INPUTS:
             await self._deploy_same_code(new)
 
     async def _deploy_same_code(self, new: list[Any]) -> None:

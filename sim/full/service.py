@@ -53,6 +53,8 @@ class LoggingService:
             self.world.marks.hit("step:timed-out")
         if not is_read_only:
             self._ledger.on_input(step.key, step.attempt, given, operation=operation)
+            if raises:
+                self._ledger.on_failing(operation, step.attempt)
             for text in changed_inputs(step):
                 self._ledger.blame(text)
         self.world.trace.add(self.world.now_us, "call", step.key, step.attempt)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.upgrade import _finalize
 from fusee.testing.world.world import Settings
@@ -26,7 +27,7 @@ TIMEOUT_S: Final = 0.5
 class EpochChangeHarness(ClusterHarness):
     """Three replicas that run their steps themselves."""
 
-    settings = (Settings(restart_us_max=50_000, format_level=5),) * 3
+    settings = (Settings(restart_us_max=50_000, format_level=OLDEST_LEVEL),) * 3
 
     async def start_step(self, workflow_id: str, time_ms: int) -> None:
         """Start a run of one step, and wait until its function runs."""

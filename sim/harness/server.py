@@ -112,12 +112,6 @@ class ServerHarness(ClusterHarness):
         self.expect(actual == calls, f"step functions were called {actual} times, not {calls}")
 
 
-class Level4ServerHarness(ServerHarness):
-    """The same at format level 4, where no shard moves without its running functions."""
-
-    settings = (Settings(restart_us_max=20_000, format_level=4),)
-
-
 class ServerGroupHarness(ServerHarness):
     """The same with a group of three servers, which replaces a silent primary after 150 ms."""
 

@@ -16,6 +16,7 @@ import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.format_levels import OLDEST_LEVEL
 from sim.checkers.streams import Cursor
 from sim.levels import cluster, full, server
 from sim.levels.streams import group as streams_group
@@ -119,11 +120,11 @@ class StreamHarness:
 
 
 class OldStreamHarness(StreamHarness):
-    """The same at the first format level with streams, until the story calls `workload.upgrade`."""
+    """The same at the previous release's level, until the story calls `workload.upgrade`."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.world.settings = replace(self.world.settings, format_level=5)
+        self.world.settings = replace(self.world.settings, format_level=OLDEST_LEVEL)
 
 
 class StreamClusterHarness(StreamHarness):

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.api.requests import PollStepsRequest
 from fusee.api.step_documents import decrypted, encrypted, is_encrypted
-from fusee.base.errors import UpgradeRequired
 from fusee.base.limits import STEP_LOSSES_MAX
 from fusee.record.failure.encode import encode_failure
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
@@ -99,9 +98,9 @@ class StepPoller:
             answer = await gateway.attempt(make, seen)
             if answer is not None and answer[1] is None:
                 break
-            if answer is not None and not isinstance(answer[1], UpgradeRequired):
+            if answer is not None:
                 raise answer[1]
-            await gateway.sleep(0.02 if answer is None else self._pause_s_max / 4)
+            await gateway.sleep(0.02)
         reply: StepPollReply = answer[0]
         for token, document in reply.calls:
             self._stops[token] = asyncio.Event()

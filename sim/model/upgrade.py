@@ -1,4 +1,4 @@
-"""Begin a seed at an old format level, and upgrade it while runs of that level are open.
+"""Begin a seed at the previous release's format level, and upgrade it while old runs are open.
 
 A standalone engine is upgraded by a restart. A group or a server is upgraded while it works, as by
 `fusee cluster upgrade --finalize`. Before that, a few runs are started that wait in the middle of
@@ -10,8 +10,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from sim.model.caller import address
+from sim.model.old_runs import old_id
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -30,11 +31,9 @@ ACTIONS: Final = ("update", "update", "update", "cancel", "pause", "reset", "que
 POLL_S: Final = 0.02
 
 
-def first_level(seed: int, without: frozenset[str], lowest: int = INITIAL_LEVEL) -> int:
-    """Return the level at which a seed begins. Every fifth seed takes the next old level."""
-    if seed % 5 != 2 or FAMILY in without:
-        return NEWEST_LEVEL
-    return lowest + seed // 5 % (NEWEST_LEVEL - lowest)
+def first_level(seed: int, without: frozenset[str]) -> int:
+    """Return the level at which a seed's group begins. Every fifth one is upgraded later."""
+    return NEWEST_LEVEL if seed % 5 != 2 or FAMILY in without else OLDEST_LEVEL
 
 
 class Upgrade:
@@ -98,8 +97,9 @@ class UpgradeClient:
         random: Random,
         upgrade: Upgrade,
         wait_s: float,
+        run_level: int,
     ) -> None:
-        """The old runs wait for the upgrade for at most `wait_s`."""
+        """The old runs have `run_level`, and wait for the upgrade for at most `wait_s`."""
         self.done_index = 0
         """How many records were durable when every running process had the newest level."""
         self.done_us = 0
@@ -107,6 +107,7 @@ class UpgradeClient:
         self.unacknowledged = range(0)
         """The indexes of the records whose workers the upgrade may have cut off."""
         self._upgrade = upgrade
+        self._run_level = run_level
         self._caller = caller
         self._clients = clients
         self._generator = generator
@@ -118,7 +119,7 @@ class UpgradeClient:
         if self.done_index:
             return
         caller, random = self._caller, self._random
-        ids = [f"old-{number}" for number in range(random.randint(2, 3))]
+        ids = [old_id(self._run_level, str(number)) for number in range(random.randint(2, 3))]
         for workflow_id in ids:
             await self._start(workflow_id)
         await caller.gateway.sleep(random.choice([0.01, 0.3, 1.0]) * random.random())

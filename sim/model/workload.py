@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import fusee.engine.commands.fork
 import fusee.engine.steps.broker
 import fusee.executor.pools  # noqa: F401
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.io.encryption.keys import cipher_of
 from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
@@ -21,6 +21,7 @@ from sim.model.caller import Caller
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
 from sim.model.dropped_reasons import restore_reasons
 from sim.model.history import events_of
+from sim.model.old_runs import run_level_of
 from sim.model.programs import FEATURES, ProgramGenerator
 from sim.model.semantics import old_runs
 from sim.model.semantics.events import Mismatch, Reports
@@ -47,13 +48,11 @@ MARKS: Final = (*coverage.MARKS, *old_runs.MARKS, *SCHEDULE_MARKS, "used:remote"
 class ModelWorkload:
     """The workload of one seed."""
 
-    def __init__(
-        self, seed: int, without: frozenset[str], long_ms: int, lowest_level: int = INITIAL_LEVEL
-    ) -> None:
+    def __init__(self, seed: int, without: frozenset[str], long_ms: int) -> None:
         self.counts: Counter[str] = Counter()
         """How often the seed reached each coverage mark."""
-        self.first_level = upgrade.first_level(seed, without, lowest_level)
-        may_encrypt = ENCRYPTION not in without and self.first_level >= 4
+        self.first_level = upgrade.first_level(seed, without)
+        may_encrypt = ENCRYPTION not in without
         self.keys = (TEST_KEY,) if seed % 4 == 3 and may_encrypt else ()
         self._seed = seed
         self._without = without
@@ -113,6 +112,7 @@ class ModelWorkload:
                 stream(self._seed, "upgrade"),
                 deployment,
                 patience_s / 8,
+                run_level_of(self._seed),
             )
         if schedules.has_schedule(self._seed, self._without):
             self.add_schedule()
@@ -170,19 +170,17 @@ class ModelWorkload:
             reports,
             rules,
             has_workers=has_workers,
-            upgraded_index=self._upgrade_client.done_index if self._upgrade_client else 0,
         )
         try:
             system.check()
             replies = ReplyChecker(system)
             for request in requests:
-                if not (self._upgrade_client and old_runs.is_refused(request)):
-                    replies.check(request)
+                replies.check(request)
             if self._upgrade_client:
                 done_index = self._upgrade_client.done_index
                 done_us = self._upgrade_client.done_us
-                old_runs.check_upgrade(system, self.first_level, done_index, done_us)
-                self.counts.update(old_runs.marks_of(system, self.first_level, done_index))
+                old_runs.check_upgrade(system, done_index, done_us)
+                self.counts.update(old_runs.marks_of(system, done_index))
             if self._schedule_client:
                 self._schedule_client.check_starts()
             self.counts.update([*coverage.marks_of(system), *rules.marks_of(system.runs)])

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.log.batch import DATA, Batch
 from fusee.log.superblock import BatchId, Checkpoint, MemberWatermark, UncertainOps
@@ -285,7 +286,7 @@ class MemberDisk:
     def found(self, slot: int, members: int) -> None:
         """Let a new disk be that of a member of a new group."""
         if not self.table.members:
-            self.table = MemberTable(1, member_table(members))
+            self.table = MemberTable(1, member_table(members), format_level=OLDEST_LEVEL)
             self.incarnation, self.home = self.table.members[slot].incarnation, slot
 
     def replica_state(self, slot: int, members: int, limits: Limits) -> ReplicaState:

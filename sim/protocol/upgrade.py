@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from fusee.testing.world.seeds import stream
 from fusee.vr.announcements import readable_level
 from sim.protocol.peer_numbers import number_of
@@ -31,7 +31,7 @@ class Upgrade:
         self._world = world
         self._random = stream(seed, "upgrade")
         for member in world.members:
-            member.readable_level = INITIAL_LEVEL
+            member.readable_level = OLDEST_LEVEL
 
     def start(self) -> None:
         """Begin."""
@@ -60,7 +60,7 @@ class Upgrade:
         newer = [one for one in running if one.readable_level == NEWEST_LEVEL]
         if newer and self._random.random() < ROLLBACK_SHARE:
             world.marks.hit("upgrade:rolled-back")
-            self._restart(self._random.choice(newer), INITIAL_LEVEL)
+            self._restart(self._random.choice(newer), OLDEST_LEVEL)
         elif older:
             self._restart(self._random.choice(older), NEWEST_LEVEL)
         world.later(self._restart_ns(), self._restart_one)

@@ -28,6 +28,10 @@ class ServerLedger(GroupLedger):
         self._calls: set[tuple[str, int, int]] = set()
         """The operation, the attempt and the lease number of each call."""
 
+    def on_failing(self, operation: str, attempt: int) -> None:
+        """Allow its repetition: an error that is raised during a close is not recorded."""
+        self._attempts.discard((operation, attempt))
+
     def on_input(
         self,
         key: str,

@@ -151,7 +151,7 @@ class Bank:
 
     async def relay(self, engine: Engine) -> None:
         """Deliver the outbox for a while, and check the results that are due."""
-        with suppress(TimeoutError, errors.UpgradeRequired):
+        with suppress(TimeoutError):
             async with asyncio.timeout(4 * LEASE_S):
                 await self.db.relay(engine, lease=LEASE_S, keep=0).drain()
 
@@ -171,8 +171,8 @@ class Order:
 class DatabaseWorkload:
     """The application and the clients of a seed. Every fourth seed encrypts."""
 
-    def __init__(self, seed: int, without: frozenset[str], lowest_level: int = 1) -> None:
-        self.first_level = first_level(seed, without, lowest_level)
+    def __init__(self, seed: int, without: frozenset[str]) -> None:
+        self.first_level = first_level(seed, without)
         is_encrypted = seed % 4 == 3 and self.first_level == NEWEST_LEVEL
         self.keys = (TEST_KEY,) if is_encrypted else ()
         self.bank = Bank(self.keys)
@@ -285,7 +285,7 @@ class DatabaseWorkload:
             self.bank.send(name, "rolled back", commits=False)
             self.bank.send(name, f"note {number}")
         await self.gateway.sleep(self._random.random() * self._life_s / 8)
-        refusals = errors.WorkflowError, errors.UpgradeRequired
+        refusals = (errors.WorkflowError,)
         if self._draws("cancel", 0.15):
             order.is_cancelled = True
             await self._call(lambda engine: run(engine).cancel(), *refusals)

@@ -19,7 +19,7 @@ import fusee.engine.commands.debounce
 import fusee.engine.queues.runs  # An engine would import these only during a seed.
 import fusee.sdk.schedules.workflow_v1
 from fusee import Context, Every, Queue, Signal
-from fusee.base.errors import FuseeError, Overloaded, UpgradeRequired
+from fusee.base.errors import FuseeError, Overloaded
 from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import Status
 from fusee.testing.world.outcome import Stuck
@@ -27,7 +27,6 @@ from fusee.testing.world.seeds import stream
 from sim.checkers.queues import broken_rules
 from sim.checkers.run_states import misreported
 from sim.model import upgrade
-from sim.workloads.schedules import keys_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -51,11 +50,6 @@ POLLS_MAX: Final = 1_000
 SHARED_ID: Final = "shared"
 """The ID of all debounced children."""
 UPGRADED: Final = Signal[None]("upgraded")
-
-
-def keys_at(seed: int, format_level: int) -> tuple[bytes, ...]:
-    """Return the keys of a seed that begins at this level."""
-    return keys_of(seed) if format_level >= 4 else ()
 
 
 async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
@@ -200,7 +194,7 @@ class QueueClients:
         return value if error is None else error
 
     async def _until_done(self, make: Callable[[Engine], Awaitable[Any]]) -> None:
-        while isinstance(await self._call(make), Overloaded | fusee.UnknownQueue | UpgradeRequired):
+        while isinstance(await self._call(make), Overloaded | fusee.UnknownQueue):
             await self._gateway.sleep(0.1)
 
     async def _act_often(self, debounced_id: str, calls: int) -> None:

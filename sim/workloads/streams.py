@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import fusee.client.streams  # noqa: F401 - a planted bug needs its module loaded
 from fusee.base.errors import FuseeError, RunNotFound, WorkflowFinished
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import MIB
 from fusee.executor.items import CROWD
 from fusee.io.encryption.keys import cipher_of
@@ -29,7 +29,8 @@ from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
 from sim.checkers.streams import Cursor, ReaderChecker, wrong_entries
 from sim.model import upgrade
-from sim.workloads.queues import keys_at
+from sim.model.old_runs import old_id, run_level_of
+from sim.workloads.queues import keys_of
 from sim.workloads.stream_writers import (
     ASK,
     NOTE,
@@ -66,12 +67,10 @@ LARGE_BYTES: Final = 9_000
 class StreamWorkload:
     """The application and the clients of a seed. Every fourth seed encrypts."""
 
-    def __init__(
-        self, seed: int, without: frozenset[str], life_s: float, lowest_level: int = INITIAL_LEVEL
-    ) -> None:
+    def __init__(self, seed: int, without: frozenset[str], life_s: float) -> None:
         """The starts are spread over about `life_s` seconds."""
-        self.first_level = upgrade.first_level(seed, without, lowest_level)
-        self.keys = keys_at(seed, self.first_level)
+        self.first_level = upgrade.first_level(seed, without)
+        self.keys = keys_of(seed)
         self._seed = seed
         self._random = stream(seed, "streams")
         self._without = without
@@ -222,17 +221,14 @@ class StreamWorkload:
     async def _upgrade_under_runs(self) -> None:
         """Keep runs of the old level open across the upgrade. The last one does not wait for it."""
         self._is_upgraded = True
-        ids = [self._name("old") for _ in range(3)]
+        ids = [self._name(old_id(run_level_of(self._seed), "run")) for _ in range(3)]
         for workflow_id in ids:
             first = [["upgraded", None]] if workflow_id != ids[-1] else [["say", "too early"]]
             await self.start(workflow_id, first + self._program())
         await self._gateway.sleep(self._seconds())
-        if self._ledger.facts.entries and self.first_level < 5:
-            self._ledger.blame(f"items were stored at format level {self.first_level} (K-4)")
         await self.upgrade()
         for workflow_id in ids:
             await self.call(workflow_id, lambda run: run.signal(UPGRADED, signal_id="once"))
-        await self.call(ids[-1], lambda run: run.retry())
         if "reset-run" not in self._without:
             await self._gateway.sleep(self._seconds())
             await self._act("reset-run", self._random.choice(ids))

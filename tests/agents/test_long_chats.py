@@ -399,23 +399,6 @@ async def test_a_reset_repeats_only_the_requests_from_its_position_on(framework,
 
 
 @in_both
-@in_loop
-async def test_below_format_level_6_the_request_is_refused_until_the_upgrade(framework, server):
-    chat = workflow_of(framework(server.url, long_chats=True), LONG)
-    async with opened(chat) as world:
-        newest, world.core.log.format_level = world.core.log.format_level, 5
-        run = await world.engine.start(chat, "chat")
-        assert await answers_of(world, run, 1) == ["refused"]
-
-        world.core.log.format_level = newest
-        await run.signal("more")
-
-        assert await answers_of(world, run, 2) == ["refused", ANSWER]
-    async with running(chat, world.log) as (world, run):
-        assert await answers_of(world, run, 2) == ["refused", ANSWER]
-
-
-@in_both
 @pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])
 @in_loop
 async def test_an_encrypted_directory_does_not_show_the_digest(framework, key, server, tmp_path):

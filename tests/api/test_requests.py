@@ -16,13 +16,12 @@ from fusee.api.encryption import without_key
 from fusee.api.envelopes import Call, decode, encode
 from fusee.api.requests import REQUESTS, Request, Traits
 from fusee.base.errors import EngineError, FuseeError, NoQuorum, Overloaded, UpgradeRequired
-from fusee.base.format_levels import FormatLevel
 from fusee.runtime.admin_target import OwnerTarget
 from tests.embed.group.test_calls import three
 from tests.server.scripted import with_manual_time
 from tests.worker.deployment import deployed
 
-FACTS = {"changes": False, "level": FormatLevel.INITIAL, "user_data": "none", "executor": "owner"}
+FACTS = {"changes": False, "user_data": "none", "executor": "owner"}
 
 
 @fusee.workflow(name="a", version="a")

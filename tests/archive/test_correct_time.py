@@ -244,18 +244,6 @@ async def test_a_backup_survives_the_jump_and_is_restored_to_real_times(url):
 
 
 @in_loop
-async def test_the_command_is_refused_below_format_level_6():
-    await live_a_year_ahead()
-    async with opened() as engine:
-        engine.runtime.backend.node.format_level = 5
-
-        refused = await beside(fusee, *CORRECT, "--yes")
-
-        assert "correcting the time needs format level 6" in refused.stderr
-        assert not engine.runtime.core.corrections.entries
-
-
-@in_loop
 async def test_an_encrypted_directory_is_corrected_without_its_key_but_its_schedules_need_it():
     key = "payload.keys"
     assert fusee("keys", "add", key).exit_code == 0

@@ -85,7 +85,7 @@ def test_a_restore_has_exactly_the_runs_of_its_op(history, tmp_path, point, runs
     assert done["group_id"] != archive_at(history.url).group_id.hex()
 
 
-@pytest.mark.parametrize(("archived_level", "restored_level"), [(3, 4), (4, 4), (5, 5)])
+@pytest.mark.parametrize(("archived_level", "restored_level"), [(3, 8), (8, 8), (9, 9)])
 def test_a_restore_keeps_the_level_of_its_source(copy, tmp_path, archived_level, restored_level):
     archive_at(copy.parent).update_head(lambda head: replace(head, format_level=archived_level))
 

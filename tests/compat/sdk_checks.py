@@ -1,6 +1,6 @@
 """Each SDK of the previous release passes the conformance suite on this host.
 
-The scenarios cover every operation that the release has, with kills. Only `make test-released-sdks`
+The scenarios cover every operation that the release has, with kills. Only `.ci/run released-sdks`
 runs this file, because it needs Node, Go, Maven and Cargo.
 """
 

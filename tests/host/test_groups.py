@@ -88,7 +88,7 @@ def test_control_calls_children_and_continuing_work_across_an_upgrade_and_a_fail
         done = await ctx.op("child", workflow="order", workflow_id=f"child-{rounds}", input=rounds)
         return Continue(rounds - 1) if rounds else done
 
-    programs, seeds = open_group([order, parent], "4s", "--format-level=4")
+    programs, seeds = open_group([order, parent], "4s", "--format-level=8")
     old = primary_of(programs)
     backup = next(one for one in programs.values() if one is not old)
     for run_id in ("fails", "paused", "reset"):
@@ -99,8 +99,6 @@ def test_control_calls_children_and_continuing_work_across_an_upgrade_and_a_fail
         wait_until_it_waits(backup, run_id)
     backup.call("POST", "/runs/paused/pause", {})
     backup.call("POST", "/runs/paused/signals/go", "late")
-    status, refusal = backup.ask("call", method="GET", path="/runs/reset/streams/s/latest")
-    assert (status >= 400, refusal["error"]["type"]) == (True, "UpgradeRequired")
     command("cluster", "upgrade", "--finalize", seeds)
     before = len(keys)
 

@@ -146,20 +146,6 @@ def test_closing_lets_a_function_end_and_gives_back_one_that_stops_or_fails(engi
     assert [engine.result(run_id) for run_id in ids] == [[True, 1], [False, 1], [False, 1]]
 
 
-def test_with_the_variable_an_error_during_a_close_counts(engine, open_host, monkeypatch):
-    def declines(_value, attempt):
-        assert attempt.closing.wait(HANG_S)
-        raise Failure(DECLINED)
-
-    monkeypatch.setenv("FUSEE_RECORD_ERRORS_ON_CLOSE", "true")
-    worker = open_host(None, **fields_of(engine, "recording", [declines]))
-    run_id = start(engine, "declines", declines, None, "recording")
-    wait_until(lambda: worker.attempts)
-
-    assert worker.close(drain="1m") == 0
-    assert wait_until(lambda: "Declined" in str(engine.call("GET", f"/runs/{run_id}/journal")))
-
-
 @pytest.mark.parametrize("fails", [False, True])
 def test_the_outcome_of_a_function_that_outlasts_the_drain_is_dropped(engine, open_host, fails):
     is_first, name = True, f"cut-{fails}"

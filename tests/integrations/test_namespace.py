@@ -6,7 +6,6 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-import fusee
 from fusee import BackupConfig, Engine
 from fusee.api.archive_report import ArchiveReport
 from fusee.api.requests import NamespaceRequest
@@ -101,23 +100,6 @@ async def test_workers_get_the_namespace_of_their_server_and_of_its_copy(app, tm
     async with deployed(tmp_path / "two") as site:
         assert {await site.server.runtime.client.call(NamespaceRequest())} == namespaces(app)
     assert app.entries() == list("abcdefg")
-
-
-@on_sqlite
-@with_one_driver
-@in_loop
-async def test_below_its_format_level_a_step_fails_and_rows_wait(app):
-    workflow = calling(entering(app, []))
-    await app.transact(lambda sql: sql.start(workflow, "b", "b"))
-
-    async with three(workflow) as (_, (primary, *_)):
-        primary.format_level = 4
-        error = await failure_of(primary.engine.run(workflow, "a", "a"))
-        with pytest.raises(fusee.UpgradeRequired, match="needs format level 5"):
-            await app.db.relay(primary.engine).drain()
-
-    assert isinstance(error, fusee.UpgradeRequired)
-    assert (app.entries(), app.column("SELECT attempts FROM fusee_outbox")) == ([], [0])
 
 
 # ---------------------------------------------------------------- deletion

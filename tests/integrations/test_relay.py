@@ -446,9 +446,8 @@ async def test_a_row_remembers_an_unknown_outcome_through_later_errors(app):
 
 @on_sqlite
 @with_one_driver
-@pytest.mark.parametrize(("level", "batches"), [(5, 20), (6, 1)])
 @in_loop
-async def test_the_debounced_rows_of_an_id_share_a_batch(app, level, batches):
+async def test_the_debounced_rows_of_an_id_share_a_batch(app):
     async def save(sql):
         for number in range(20):
             await sql.start(mail, "a", f"{number}", debounce="1h")
@@ -456,11 +455,10 @@ async def test_the_debounced_rows_of_an_id_share_a_batch(app, level, batches):
     await app.transact(save)
     statements = statements_of(app)
     async with three(mail) as (_, (primary, *_)):
-        primary.format_level = level
         await app.db.relay(primary.engine).drain()
 
     assert rows_of(app) == []
-    assert sum(one.startswith("DELETE FROM fusee_outbox") for one in statements) == batches
+    assert sum(one.startswith("DELETE FROM fusee_outbox") for one in statements) == 1
 
 
 @on_sqlite

@@ -7,7 +7,6 @@ import pytest
 import fusee
 from fusee import Context, Engine
 from tests.archive.helpers import archived, beside, document
-from tests.embed.group.test_calls import three
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import calling, on_sqlite, with_each_driver, with_one_driver
 from tests.integrations.test_namespace import check, keys
@@ -186,15 +185,12 @@ async def test_a_row_that_may_repeat_a_forgotten_one_is_logged_with_its_run(
 @on_sqlite
 @with_one_driver
 @in_loop
-async def test_the_origin_reaches_workers_and_is_absent_below_its_format_level(app, tmp_path):
+async def test_the_origin_reaches_workers(app, tmp_path):
     def is_tagged():
         rows = app.query("SELECT step_key, result FROM fusee_results WHERE namespace != 'queues'")
         return {key.partition("/")[0]: result[0] == 0xFF for key, result in rows}
 
     workflow = calling(entering(app, []))
-    async with three(workflow) as (_, (primary, *_)):
-        primary.format_level = 5
-        await primary.engine.options(request_id="r").run(workflow, "old", "a")
     async with deployed(tmp_path / "site") as site:
         await site.workers(1, workflow)
         client = await site.join()
@@ -202,7 +198,7 @@ async def test_the_origin_reaches_workers_and_is_absent_below_its_format_level(a
         await client.options(request_id="r").run(workflow, "given", "a")
         await client.options(request_id="r", wait_for_worker=False).run(workflow, "stored", "a")
 
-    assert is_tagged() == {"old": False, "generated": False, "given": True, "stored": True}
+    assert is_tagged() == {"generated": False, "given": True, "stored": True}
 
 
 @on_sqlite

@@ -22,6 +22,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
+from fusee.base.run_rules import RULES
 from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import install_ordered_set
 from fusee.loop.semantics import Semantics
@@ -227,7 +228,7 @@ def trace(seed: int, version: tuple[int, int]) -> str:
     """Return all that happens in the program of a seed, and the timers that it starts."""
     program = Program()
     main = program.execute(generate(Random(seed), 3), "")
-    run = Run(main, Semantics(version, is_legacy=True))
+    run = Run(main, Semantics(version, rules=RULES[2]))
     while run.host.advance():
         run.turn()
     # Without `install_run_semantics`, nothing gives the timer of `as_completed` its name.

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from fusee.base.run_rules import RULES
 from fusee.loop import asyncgen_bytecode, asyncgen_references
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.semantics import CURRENT, Semantics
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Generator
     from types import FrameType
 
-LEGACY = CURRENT._replace(is_legacy=True)
+LEGACY = CURRENT._replace(rules=RULES[2])
 
 
 async def numbers(seen: list[str], name: str) -> AsyncGenerator[int]:

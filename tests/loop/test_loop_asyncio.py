@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from fusee.base.run_rules import RULES
 from fusee.loop.install import install_run_semantics
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask
@@ -294,14 +295,14 @@ def test_a_late_call_can_be_cancelled_before_and_after_its_timer_fired() -> None
 
 
 @pytest.mark.parametrize(
-    ("delay", "is_legacy"), [(math.nan, False), (math.nan, True), (math.inf, True), (1e12, True)]
+    ("delay", "level"), [(math.nan, 9), (math.nan, 2), (math.inf, 2), (1e12, 2)]
 )
-def test_a_timer_without_a_date_is_refused(delay: float, is_legacy: bool) -> None:
+def test_a_timer_without_a_date_is_refused(delay: float, level: int) -> None:
     async def main() -> None:
         with pytest.raises(ValueError):
             this_loop().call_later(delay, print)
 
-    finish(main(), CURRENT._replace(is_legacy=is_legacy))
+    finish(main(), CURRENT._replace(rules=RULES[level]))
 
 
 @pytest.mark.parametrize("delay", [math.inf, 1e12, sys.maxsize, sys.float_info.max])

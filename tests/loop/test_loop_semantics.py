@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from fusee.base.run_rules import RULES
 from fusee.loop.install import install_run_semantics
 from fusee.loop.semantics import CURRENT, Semantics, semantics_of
 from tests.loop.random_programs import ORDERS, VERSIONS, digest, trace
@@ -35,15 +36,15 @@ def test_random_programs_go_as_they_do_on_that_python(version: tuple[int, int]) 
 @pytest.mark.parametrize(
     ("level", "python", "expected"),
     [
-        (3, "3.11.7", CURRENT),
-        (3, "3.16.0", CURRENT),
-        (1, "3.11.7", Semantics((3, 11), is_legacy=True)),
-        (2, "3.14.0rc1", Semantics((3, 14), is_legacy=True)),
-        (2, "3.x", Semantics((3, 15), is_legacy=True)),
+        (3, "3.11.7", Semantics((3, 15), RULES[3])),
+        (9, "3.16.0", CURRENT),
+        (1, "3.11.7", Semantics((3, 11), RULES[1])),
+        (2, "3.14.0rc1", Semantics((3, 14), RULES[2])),
+        (2, "3.x", Semantics((3, 15), RULES[2])),
     ],
 )
 def test_the_start_of_a_run_decides(level: int, python: str, expected: Semantics) -> None:
-    assert semantics_of(level, python) == expected
+    assert semantics_of(RULES[level], python) == expected
 
 
 def test_code_outside_of_runs_keeps_the_task_group_of_its_python() -> None:

@@ -6,7 +6,6 @@ from itertools import pairwise
 
 import pytest
 
-from fusee.vr.announcements import Announcement, limit_right_to_act
 from fusee.vr.messages import Commit
 from fusee.vr.state import ProtocolTiming
 from tests.node.groups import MS, Desk, Group
@@ -50,16 +49,6 @@ def test_heartbeats_at_rest_follow_the_silence_timeout(silence_ms, gap_ms):
     primary, backup, _ = at_rest(timing)
 
     assert heartbeat_gaps_ms(primary, backup, 1_000) == {gap_ms}
-
-
-def test_a_member_on_the_first_release_hears_ten_heartbeats_in_its_timeout(desks):
-    primary, backup, _ = desks
-    state = primary.node.replica.state
-    state.announced[backup.node.replica.state.incarnation] = Announcement()
-    limit_right_to_act(state)
-    primary.node.on_tick()
-
-    assert heartbeat_gaps_ms(primary, backup, 1_000) == {15}
 
 
 def test_an_idle_node_wakes_seldom_and_publishes_nothing(desks):

@@ -6,7 +6,6 @@ import asyncio
 from contextlib import AsyncExitStack
 
 import pytest
-from msgspec.structs import replace
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.io.host.wakeup import wake_loop
@@ -103,21 +102,6 @@ def test_backups_close_their_stalled_connection_before_they_need_it():
 
     assert [node.closed for node in nodes] == [[], [other.desk.slot], [one.desk.slot]]
     assert {node.state.view for node in nodes} == {view}
-
-
-def test_backups_of_two_releases_close_a_silent_connection_only_for_an_election():
-    nodes = leader, *backups = watched_group()
-    for node in nodes:
-        node.level = 6 - 1
-    cut(*backups)
-    run(nodes, 10)
-    assert [(node.closed, pings_of(node)) for node in nodes] == [([], [])] * 3
-    leader.desk.is_up = False
-
-    run(backups, 8)
-
-    assert backups[1].desk.slot in backups[0].closed
-    assert backups[0].desk.slot in backups[1].closed
 
 
 @pytest.mark.parametrize(("silence_ms", "backoff_ms"), [(8_000, 0), (1_000, 8_000)])
@@ -232,19 +216,3 @@ async def test_a_connection_for_calls_stays_while_pings_arrive_and_is_then_repla
         await until(lambda: a.heard == [(1, ENDED)] and a.lines.send(1, b"again"))
         await until(lambda: (0, b"again") in b.heard)
         assert (a.peers.refused, a.went) == ({"stalled": 1}, [])
-
-
-@in_loop
-async def test_an_earlier_release_neither_gets_nor_owes_pings_for_calls():
-    async with listener() as (b, addresses), caller(addresses) as a:
-        b.listen()
-        await until(lambda: b.lines.send(0, b"first"))
-        (session,) = (one.session for one in b.lines.progress())
-        session.peer = replace(session.peer, readable_level=6 - 1)
-
-        b.lines.ping()
-        b.lines.send(0, b"second")
-
-        await until(lambda: len(a.heard) == 2)
-        assert [one.pings for one in a.lines._channels.values()] == [0]
-        assert b.lines.progress() == {}

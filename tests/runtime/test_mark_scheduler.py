@@ -17,13 +17,12 @@ class Node:
     """Counts the marks that were wanted."""
 
     stopped = None
-    format_level = 5
 
     def __init__(self) -> None:
         self.leads = True
         self.marks = 0
 
-    def mark(self) -> bool:
+    def mark(self, content) -> bool:
         self.marks += self.leads
         return self.leads
 

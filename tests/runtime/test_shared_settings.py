@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-import pickle
 from datetime import timedelta
 from pathlib import Path
 
@@ -14,7 +12,6 @@ from fusee import BackupConfig, EngineConfig
 from fusee.base.replica_settings import ReplicaSettings, differing_keys
 from fusee.io.encryption.keys import cipher_of
 from fusee.runtime.config import SETTINGS
-from fusee.runtime.run_limits import child_limits_of
 from fusee.runtime.shared_settings import (
     COMPARED,
     COMPARED_BY_KEY_IDS,
@@ -71,22 +68,6 @@ def test_a_difference_in_a_compared_setting_is_found_and_the_manual_lists_it(key
 )
 def test_other_ways_to_write_a_value_are_no_difference(key, values):
     assert differing_keys([announced(**{key: value}) for value in values]) == ()
-
-
-def test_the_default_depth_is_a_number_that_stays_unset_in_a_copy():
-    config = pickle.loads(pickle.dumps(dataclasses.replace(EngineConfig(), sync_threads=2)))
-
-    assert (config.child_depth, repr(config.child_depth)) == (64, "64")
-    assert not child_limits_of(config).counts_abandoned
-    assert child_limits_of(EngineConfig(child_depth=64)).counts_abandoned
-
-
-def test_a_depth_that_is_set_to_the_default_differs_only_between_releases_that_know_it():
-    unset, given = announced(), announced(child_depth=64)
-    older = ReplicaSettings({"child_depth": "64"})
-
-    assert differing_keys([unset, given]) == ("child_depth (whether set)",)
-    assert differing_keys([unset, older]) == differing_keys([given, older]) == ()
 
 
 def test_a_missing_backup_is_one_difference():

@@ -9,16 +9,14 @@ import pytest
 from click.testing import CliRunner
 
 from fusee import Engine
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from fusee.cli.main import cli
 from fusee.offline.directory import read_superblock
-from fusee.record.group import DELETES_SUCCESSOR, ITEMS
-from fusee.record.kinds import ItemsWritten
 from fusee.wire import worker_messages as m
-from tests.server.scripted import group, served, start
+from tests.server.scripted import served
 from tests.support.aio import in_loop, until
 
-OLD = 4
+OLD = OLDEST_LEVEL
 
 
 async def command(*arguments):
@@ -48,8 +46,8 @@ async def test_a_new_directory_takes_the_level_of_its_first_session_and_keeps_it
         status = await command("cluster", "status", "--dir", directory)
 
     assert levels == [OLD, OLD]
-    assert "the server stays at format level 4" in caplog.text
-    assert "level 4, upgrade not finalized" in status.stdout
+    assert "the server stays at format level 8" in caplog.text
+    assert "level 8, upgrade not finalized" in status.stdout
 
 
 @pytest.mark.parametrize("used_by", ["a session", "an engine"])
@@ -66,7 +64,7 @@ async def test_a_level_that_was_used_is_never_lowered(tmp_path, used_by):
         _, refusal = await greet(site, OLD)
 
     assert refusal.reason == "other_format"
-    assert refusal.text.endswith("reads only level 4: upgrade Fusee on the client")
+    assert refusal.text.endswith("reads only level 8: upgrade Fusee on the client")
 
 
 @in_loop
@@ -83,7 +81,7 @@ async def test_finalizing_waits_for_the_older_sessions_and_tells_the_others(tmp_
         finalized = [(await command(*upgrade, "--finalize")).exit_code for _ in range(2)]
 
         assert refused.exit_code == 5
-        assert "client test reads only format level 4: upgrade Fusee on it" in refused.stderr
+        assert "client test reads only format level 8: upgrade Fusee on it" in refused.stderr
         assert (shown["format_level"], shown["can_finalize"]) == (OLD, False)
         assert [one["readable_level"] for one in shown["older"]] == [OLD]
         assert finalized == [0, 0]
@@ -103,25 +101,3 @@ async def test_a_command_keeps_the_level_of_a_closed_directory_and_an_engine_rai
     assert missed.exit_code == 9
     assert (after_the_command.view, after_the_command.format_level) == (2, OLD)
     assert read_superblock(directory).format_level == NEWEST_LEVEL
-
-
-@in_loop
-async def test_a_server_below_level_5_refuses_items(tmp_path, caplog):
-    async with served(tmp_path, await make_old_directory(tmp_path)) as site:
-        worker = await site.owner()
-
-        worker.send(worker.appending(start("a"), group("a", 1, ITEMS, ItemsWritten("s", 1, 1, 0))))
-
-        assert await worker.end_reason() == "bad_append"
-        assert "needs format level 5" in caplog.text
-
-
-@in_loop
-async def test_a_server_below_level_6_refuses_to_mark_a_run_as_superseded(tmp_path, caplog):
-    async with served(tmp_path, await make_old_directory(tmp_path)) as site:
-        worker = await site.owner()
-
-        worker.send(worker.appending(group("a", 2, DELETES_SUCCESSOR)))
-
-        assert await worker.end_reason() == "bad_append"
-        assert "needs format level 6" in caplog.text

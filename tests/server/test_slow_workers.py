@@ -2,7 +2,6 @@
 
 import pytest
 
-from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire import worker_messages as m
 from tests.server.scripted import LEASE_S, V1, pass_time, served, with_manual_time
 
@@ -82,18 +81,11 @@ async def test_a_late_holder_serves_until_a_prompt_worker_has_returned(tmp_path)
         await site.owner(worker_id=prompt.worker_id)
 
 
-@pytest.mark.parametrize(
-    ("level", "code"),
-    [
-        pytest.param(4, V1, id="a-move-would-cut-off-functions"),
-        pytest.param(NEWEST_LEVEL, ("order", "0"), id="the-other-lacks-its-code"),
-    ],
-)
 @with_manual_time
-async def test_a_late_holder_keeps_its_shards_if_a_move_would_do_harm(tmp_path, level, code):
+async def test_a_late_holder_keeps_its_shards_if_the_other_lacks_its_code(tmp_path):
     async with served(tmp_path) as site:
         other = await site.connect()
-        other.say_hello(takes_shards=True, workflows=[code], readable_level=level)
+        other.say_hello(takes_shards=True, workflows=[("order", "0")])
         await other.expect(m.WorkerWelcome)
         await other.beat()
         late = await site.join()

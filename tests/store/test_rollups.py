@@ -293,10 +293,6 @@ def test_the_link_of_the_remaining_group_stays_short():
     assert [count for count, _ in groups] == [5, 1, 1, 1]
 
 
-def test_a_ui_of_an_earlier_release_gets_only_groups_that_it_can_link_to():
-    assert groups_of(["order 1 is odd", "no stock"], knows_patterns=False) == [(2, "")]
-
-
 def test_a_duration_is_in_the_bin_that_begins_with_it():
     log = ShopLog()
     for duration_us in (40 * 1440 * MINUTE_US, 0, 999, 1000):

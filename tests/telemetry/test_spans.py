@@ -109,18 +109,6 @@ async def test_a_run_that_continues_as_new_stays_in_its_trace(spans):
 
 
 @in_loop
-async def test_a_group_below_format_level_2_stores_no_context(spans):
-    group = Group()
-    async with group.joined(order) as primary:
-        primary.format_level = 1
-        group.elect(primary)
-        await group.settle()
-        await primary.engine.start(order, "a")
-
-        assert primary.engine.runtime.core.table.latest("a").facts().trace_context == {}
-
-
-@in_loop
 async def test_runs_and_attempts_are_counted(monkeypatch):
     reader = InMemoryMetricReader()
     provider = MeterProvider([reader], shutdown_on_exit=False)

@@ -28,18 +28,6 @@ def introduce(state: ReplicaState, slot: int, **announced: int) -> None:
     on_introduction(state, Introduction(1, 0, own, "", **announced))
 
 
-def test_a_member_on_the_first_release_counts_as_150_ms_until_it_is_upgraded():
-    state = member(level=1)
-    introduce(state, 1, silence_ns=1000 * MS)
-    assert state.quorum_ns == 100 * MS, "the member that is absent may run the first release"
-
-    introduce(state, 2, silence_ns=1000 * MS)
-    assert state.quorum_ns == DEFAULT_NS
-
-    introduce(state, 2)
-    assert state.quorum_ns == 100 * MS
-
-
 def test_at_a_later_level_only_announced_timeouts_shorten_the_right():
     state = member(level=2)
     assert state.quorum_ns == DEFAULT_NS

@@ -22,7 +22,7 @@ OLD = tuple(Member(i, f"r{i}", f"r{i}:7001", bytes([i]) * 16) for i in range(3))
 NEW = replace(OLD[1], incarnation=b"another disk....")
 
 
-@pytest.mark.parametrize("level", [1, 2])
+@pytest.mark.parametrize("level", [8, 9])
 def test_the_last_batch_of_an_epoch_holds_the_next_table(level):
     members = (OLD[0], NEW, OLD[2])
     sections = sections_of(members, level)
@@ -31,7 +31,12 @@ def test_the_last_batch_of_an_epoch_holds_the_next_table(level):
     table = table_after(decode_batch(batch.data))
 
     assert table == MemberTable(4, members, BatchId(5, batch.hash), format_level=level)
-    assert len(sections) == level, "the first release reads a batch with exactly one section"
+    assert (
+        table_after(
+            build_batch(bytes(16), 3, 9, 5, bytes(16), 4, 1, sections[:1], BatchKind.EPOCH)
+        ).format_level
+        == 1
+    )
 
 
 def test_who_takes_over_a_slot_is_somebody_else():

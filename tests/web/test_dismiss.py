@@ -13,7 +13,6 @@ import pytest
 import fusee
 from fusee import Context, Engine, WebConfig, workflow
 from fusee.api.requests import DismissRequest, ShowRequest
-from fusee.base.errors import UpgradeRequired
 from tests.archive.helpers import archived, document
 from tests.embed.control.test_audit_trail import has_secret, told
 from tests.embed.group.test_calls import three
@@ -253,19 +252,3 @@ async def test_a_server_keeps_the_dismissals_of_its_workers(tmp_path, keys):
         for engine in (worker, client):
             await in_time(check(engine))
     assert has_secret(tmp_path) == (not keys)
-
-
-@in_loop
-async def test_a_group_below_level_6_refuses_a_dismissal_and_records_nothing():
-    async with three(order) as (_, replicas):
-        for replica in replicas:
-            replica.format_level = 5
-        with suppress(fusee.WorkflowFailed):
-            await replicas[0].engine.run(order, "a", "card declined")
-        appended = replicas[0].engine.runtime.core.log.appended
-
-        for replica in replicas:
-            with pytest.raises(UpgradeRequired, match="dismissing a failure needs format level 6"):
-                await replica.engine.runtime.client.call(DismissRequest("a", 1, is_dismissed=True))
-
-        assert replicas[0].engine.runtime.core.log.appended == appended

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -84,49 +83,3 @@ def test_a_damaged_message_is_refused_or_is_another_message(said, draw):
 def test_what_is_out_of_bounds_is_refused(asked):
     with pytest.raises(BadCall):
         decode(encode(Call(1, None, asked)))
-
-
-def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add_only_defaults():
-    start = StartRequest(
-        "a",
-        "order",
-        "1",
-        b"{}",
-        bytes(16),
-        "fail",
-        "allow",
-        retention_s=60,
-        trace_context={"traceparent": "00"},
-        is_id_given=True,
-        is_repeat=True,
-    )
-
-    assert [msgspec.msgpack.decode(encode(one.at_level(1))) for one in (start, *ASKED[1:])] == [
-        [
-            "start",
-            "a",
-            "order",
-            "1",
-            b"{}",
-            bytes(16),
-            "fail",
-            "allow",
-            {},
-            None,
-            True,
-            {},
-            None,
-            None,
-            False,
-            False,
-            False,
-            False,
-        ],
-        ["signal", "a", None, "go", b"", "s 1", 0, "", "", "", False],
-        ["query", "a", 3, "seen", b"", False],
-        ["result", "a", 1, None, False, False],
-        ["show", "a", None, True, True, False, None],
-        ["newest", "a"],
-        ["runs", "running", 10, None, {}],
-        ["count", "running", {}],
-    ]

@@ -104,15 +104,3 @@ async def test_a_step_worker_that_closes_at_any_moment_fails_no_attempt(iteratio
 
         assert await in_time(run.result()) == ["sent"] * 3
         assert list(calls.values()) == [1] * 3
-
-
-@pytest.mark.parametrize("pool", [None, "p"])
-@with_manual_time
-async def test_the_option_is_refused_below_its_format_level(pool, tmp_path):
-    async with deployed(tmp_path) as site:
-        site.server.coordinator._set_level(8 - 1)
-        (worker,) = await site.workers(1, mails)
-        worker.serve("p", steps=[mail])
-
-        assert await in_time(worker.run(mails, "r", pool, 1, 0)) == ["UpgradeRequired"]
-        assert not calls

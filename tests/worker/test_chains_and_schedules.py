@@ -46,13 +46,9 @@ async def pong(ctx: Context, number: int) -> None:
     await hand_over(ctx, ping, number)
 
 
-@pytest.mark.parametrize(
-    ("settings", "end"),
-    [({}, "end"), ({"keys": [os.urandom(32)]}, "end"), ({"child_depth": 5}, "refused in 6")],
-    ids=["plain", "encrypted", "with a depth"],
-)
+@pytest.mark.parametrize("settings", [{}, {"keys": [os.urandom(32)]}], ids=["plain", "encrypted"])
 @with_manual_time
-async def test_a_chain_alternates_between_two_fleets(tmp_path, settings, end):
+async def test_a_chain_alternates_between_two_fleets(tmp_path, settings):
     async with deployed(tmp_path) as site:
         first = await join(site, "ping", ping, **settings)
         await join(site, "pong", pong, **settings)
@@ -60,7 +56,7 @@ async def test_a_chain_alternates_between_two_fleets(tmp_path, settings, end):
         await first.start(ping, "t-1", 1)
         await in_time(until(lambda: ends))
 
-        assert ends == [end]
+        assert ends == ["end"]
 
 
 @workflow

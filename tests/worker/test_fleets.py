@@ -527,16 +527,6 @@ async def test_a_server_takes_32_fleets_and_refuses_another(tmp_path):
 
 
 @with_manual_time
-async def test_a_fleet_below_its_format_level_is_refused(tmp_path):
-    async with deployed(tmp_path) as site:
-        site.server.coordinator._set_level(8 - 1)
-
-        with pytest.raises(fusee.EngineError, match=r"the fleet 'mail'.*--finalize"):
-            await site.join(mail, fleet="mail")
-        assert await in_time((await site.join(mail, fleet="default")).run(mail, "r")) == "mail"
-
-
-@with_manual_time
 async def test_the_input_of_another_language_becomes_the_first_argument(tmp_path):
     @workflow(name="mail")
     async def hosted_mail(ctx: Context, input: str) -> str: ...

@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-import fusee
 from fusee.base.limits import STEP_LEASE_S
 from fusee.base.measurements import PoolUsage
 from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
@@ -143,18 +142,6 @@ async def test_each_next_primary_counts_the_permit_of_a_running_attempt():
 
         assert await in_time(worker.finish(token, value=[1.0])) == "recorded"
         assert (await in_time(worker.take()))[1]["key"] == "new/1/1"
-
-
-@with_manual_time
-async def test_below_its_format_level_a_remote_step_and_a_poll_are_refused():
-    async with fusee.Engine.open(":memory:", workflows=[embedding]) as engine:
-        engine.runtime.core.log.format_level = 5 - 1
-        run = await started(engine)
-
-        with pytest.raises(fusee.WorkflowFailed, match="needs format level 5"):
-            await run.result()
-        with pytest.raises(fusee.UpgradeRequired):
-            await ScriptedWorker(engine).poll()
 
 
 def test_a_silent_owner_loses_its_offers_and_the_next_poll_goes_to_another():

@@ -333,14 +333,6 @@ async def test_an_engine_is_healthy_once_a_worker_has_executed_the_calls(tmp_pat
         assert not OwnerTarget(engine.runtime).info().has_left_calls
 
 
-@with_manual_time
-async def test_a_server_below_level_5_stores_no_call(tmp_path, monkeypatch):
-    monkeypatch.setattr("fusee.worker.backend.NEWEST_LEVEL", 4)
-    async with deployed(tmp_path) as site:
-        with pytest.raises(fusee.UpgradeRequired, match="wait_for_worker=False needs format level"):
-            await send(await site.join(), "run", "a")
-
-
 @pytest.mark.parametrize("keys", [(), (KEY,)], ids=["clear", "encrypted"])
 @with_manual_time
 async def test_the_stored_starts_of_a_key_are_admitted_in_their_order(tmp_path, keys):

@@ -89,7 +89,7 @@ def too_large(
     what: str, error: fusee.PayloadTooLarge, opening: str = "", advice: str = ""
 ) -> fusee.PayloadTooLarge:
     """Return an error that names a request or a tool, and not the function of its step."""
-    # Workflow code can record this text, so the page keeps its old path (docs/moved.md).
+    # Workflow code can record this text, so the page keeps its old path.
     return fusee.PayloadTooLarge(
         f"{opening}{what} has {error.size:,} bytes, over the limit of {error.limit:,}; {advice}"
         'keep images and files outside the journal and pass references, as "Images and files" in '

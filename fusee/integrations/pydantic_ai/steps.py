@@ -272,7 +272,7 @@ class Call:
         if is_request and self._sends_history and may_name_option(error):
             advice = "A request holds the whole conversation, so set long_chats=True. Or store"
         opening = "the step has run, but " if part == "result" else ""
-        # Workflow code can record this text, so the page keeps its old path (docs/moved.md).
+        # Workflow code can record this text, so the page keeps its old path.
         return fusee.PayloadTooLarge(
             f"{opening}{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {advice}"
             " files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",

@@ -29,7 +29,7 @@ class Seed(server.Seed):
     """One seed of this level."""
 
     def __init__(self, seed: int, options: Options) -> None:
-        workload = database.DatabaseWorkload(seed, options.without, 4)
+        workload = database.DatabaseWorkload(seed, options.without)
         self.workload = workload
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, workload.keys, workload.first_level)

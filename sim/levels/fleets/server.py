@@ -48,8 +48,6 @@ class Seed(server.Seed):
         self._fleets = random.sample([DEFAULT_FLEET, "east", "west"], random.choice([2, 2, 3]))
         super().__init__(seed, options)
         self.group.ledger.is_calm = self._is_calm
-        for worker in self.group.workers:  # Else a step that fails during a close runs again.
-            worker.config["record_errors_on_close"] = self._is_calm
         for name in application.PERFORMERS:
             self.group.registry.newest(name).retention_s = self.weather.retention_s
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import server
 from sim.levels.model import group as model_group
 from sim.levels.server import Options
@@ -29,9 +28,7 @@ class Seed(server.Seed):
     """One seed of this level."""
 
     def __init__(self, seed: int, options: Options) -> None:
-        self.workload = workload.ModelWorkload(
-            seed, options.without, model_group.LONG_MS, lowest_level=4
-        )
+        self.workload = workload.ModelWorkload(seed, options.without, model_group.LONG_MS)
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, self.workload.keys, self.workload.first_level)
 

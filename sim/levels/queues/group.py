@@ -58,7 +58,7 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     without, level = options.without | LEFT_OUT, first_level(seed, options.without)
     if level < NEWEST_LEVEL:
         without |= {AWAY}  # An upgrade needs every member.
-    keys = queues.keys_at(seed, level)
+    keys = queues.keys_of(seed)
     lived = Seed(seed, cluster.Options(without, options.events_max, keys=keys, format_level=level))
     outcome = lived.run()
     lived.group.dismantle()

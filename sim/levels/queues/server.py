@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import server
 from sim.levels.model.server import LEFT_OUT
 from sim.levels.queues import group as queues_group
@@ -39,6 +38,6 @@ class Seed(server.Seed, queues_group.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     options = options or Options()
-    level = first_level(seed, options.without, 4)
+    level = first_level(seed, options.without)
     options = replace(options, without=options.without | LEFT_OUT)
     return Seed(seed, options, format_level=level).run()

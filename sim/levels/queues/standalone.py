@@ -28,7 +28,7 @@ class Seed(full.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         level = self._first_level = first_level(seed, options.without)
-        without, keys = options.without | LEFT_OUT, queues.keys_at(seed, level)
+        without, keys = options.without | LEFT_OUT, queues.keys_of(seed)
         super().__init__(seed, full.Options(without, options.events_max, keys=keys))
         self.world.settings = replace(self.world.settings, format_level=level)
 

@@ -144,7 +144,6 @@ class ModelHost:
         self,
         started: Started,
         recorded: Callable[[str], Result | None],
-        allows: Callable[[str, int], bool],
         buffered: Callable[[int], tuple[str, str] | None],
         unread: list[Signalled],
         *,
@@ -152,7 +151,7 @@ class ModelHost:
     ) -> None:
         """`recorded` looks up the outcome of a call that completes at once, by its name.
 
-        `allows` is `old_runs.LaterCalls.allows`. `buffered` returns the name and the value of the
+        `buffered` returns the name and the value of the
         signal that a new handler gets after so many unrecorded calls, if there is one. The run
         keeps `unread` up to date.
         """
@@ -177,7 +176,6 @@ class ModelHost:
         self._uncancelled: list[Task] = []
         self._conditions: dict[Future, Callable[[], bool]] = {}
         self._recorded = recorded
-        self._allows = allows
         self._buffered = buffered
         self._unread = unread
         self._ranks_races = started.level >= RACES_LEVEL
@@ -303,10 +301,6 @@ class ModelHost:
             return "continued", Result(value.program)
         return "completed", Result(value)
 
-    def _require_level(self, name: str) -> None:
-        if not self._allows(name, len(self.unrecorded)):
-            raise error_named("UpgradeRequired")
-
     # ------------------------------------------------------------ called by the interpreter
 
     def step(self, label: int, plan: dict[str, Any], digest: int) -> Operation:
@@ -359,19 +353,16 @@ class ModelHost:
 
     def cancel_run(self, workflow_id: str) -> Operation:
         """Ask another run to cancel."""
-        self._require_level(f"cancel {workflow_id}")
         self._has_outbox = True
         return Operation(self, "cancel", workflow_id, id=workflow_id, child=None)
 
     def child(self, options: dict[str, Any]) -> Operation:
         """Start a child."""
-        self._require_level(f"child {options['program'][0]['n']}")
         self._has_outbox = True
         return Operation(self, "child", str(options["program"][0]["n"]), **options)
 
     def completion(self, label: int, time_us: int, heartbeat_us: int) -> Operation:
         """Hand out a token, and wait until a client uses it."""
-        self._require_level(f"completion {label}")
         return Operation(self, "completion", str(label), heartbeat_us=heartbeat_us)
 
     async def condition(self, is_true: Callable[[], bool], time_us: int) -> None:

@@ -26,7 +26,7 @@ def check_failed_attempt(op: Operation, event: AttemptFailed) -> None:
     require(_causes_of_failure(op, event.attempt), "the attempt cannot fail")
 
 
-def check_step(op: Operation, event: Finished, calls: list[StepCall], is_old_run: bool) -> None:
+def check_step(op: Operation, event: Finished, calls: list[StepCall]) -> None:
     """Check the outcome of a step against its plan, and against the calls of its function."""
     plan, error = op.details["plan"], event.result.error
     attempt = op.failed_attempts + 1
@@ -42,8 +42,6 @@ def check_step(op: Operation, event: Finished, calls: list[StepCall], is_old_run
         allowed |= causes
     elif causes and attempt == plan["attempts"]:
         allowed.add("RetriesExhausted")
-    if plan["kind"] == "remote" and is_old_run:
-        allowed.add("UpgradeRequired")  # Its group may not have been upgraded yet.
     require(error in allowed, f"attempt {attempt} of {op.name} can only raise {allowed}")
 
 

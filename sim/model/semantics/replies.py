@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from sim.model.interpreter import is_valid
 from sim.model.semantics.chains import chain_of, newest_at, result_at, start_refusal
 from sim.model.semantics.events import Called, Finished, Result, UpdateAccepted, require
-from sim.model.semantics.resets import RENEWAL_LEVEL, RETRIED
+from sim.model.semantics.resets import RETRIED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -223,8 +223,6 @@ class ReplyChecker:
             is_refused = newest.ordinal != request.ordinal or request.options["to"] > len(calls) + 1
         if is_refused or is_copying:
             yield Result(error="ResetRefused")
-        if run.control.deadline_us and run.started.level < RENEWAL_LEVEL:
-            yield Result(error="UpgradeRequired")
         if is_retry and status == "running":
             yield Result(run.ordinal)
         if not is_retry and not request.options["repeat_effects"]:

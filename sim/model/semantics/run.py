@@ -34,7 +34,6 @@ from sim.model.semantics.events import (
     UpdateRequested,
     require,
 )
-from sim.model.semantics.old_runs import LaterCalls
 from sim.model.semantics.outcomes import check_completion, check_failed_attempt, check_step
 from sim.model.semantics.resets import check_copied, check_copy, check_fork
 
@@ -43,7 +42,6 @@ if TYPE_CHECKING:
 
 GRACE_US: Final = 30_000_000
 """How long a run whose code has ended waits for its steps with effects."""
-POOLS_LEVEL = 5
 
 
 class RunModel:
@@ -97,11 +95,9 @@ class RunModel:
         """The index of the turn from which the code leaves updates to the next run."""
         self.states: list[tuple[int, dict[str, Any]]] = []
         """Each state of the code, with the index from which it is durable."""
-        self.later_calls = LaterCalls(self)
         self.host = ModelHost(
             started,
             self._outcome_of,
-            self.later_calls.allows,
             self._buffered_signal,
             self.unread,
             is_on_worker=is_on_worker,
@@ -369,7 +365,7 @@ class RunModel:
         elif event.is_copy:
             return
         elif op.kind == "step":
-            check_step(op, event, self.calls_of(op), self.started.level < POOLS_LEVEL)
+            check_step(op, event, self.calls_of(op))
         elif op.kind == "completion":
             check_completion(op, event)
         elif op.kind in TIMERS and op.name != CATCH_UP:

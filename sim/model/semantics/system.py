@@ -44,9 +44,7 @@ class SystemModel:
         schedules: ScheduleRules,
         *,
         has_workers: bool = False,
-        upgraded_index: int = 0,
     ) -> None:
-        self._upgraded_index = upgraded_index
         """After this index, every process is at the newest format level."""
         self._has_workers = has_workers
         self.runs: dict[str, RunModel] = {}
@@ -156,19 +154,9 @@ class SystemModel:
         deletions = (request for request in self.requests if request.kind == "delete")
         return any(one.workflow_id == workflow_id and one.first_index <= index for one in deletions)
 
-    def may_forget_reset(self, run: RunModel, index: int) -> bool:
-        """Return whether a run that had ended before its reset may answer for itself again.
-
-        It does if the run of that reset is deleted below format level 6.
-        """
-        if not (run.next and run.next.reset and run.closed) or run.closed.reason == "reset":
-            return False
-        last = min(index, self._upgraded_index)
-        return any(one.first_index <= last for one in self._deletions_of(run.next))
-
     def is_superseded(self, run: RunModel, index: int) -> bool:
         """Return whether a run's successor was deleted before an index, and that hides its end."""
-        if run.next is None or self.may_forget_reset(run, index):
+        if run.next is None:
             return False
         deletions = self._deletions_of(run.next)
         return any(

@@ -47,8 +47,6 @@ def play(play: RoleHarness) -> None:
 
     async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
-        # From level 4 on, a rerun waits for a commit (CL-1), so a forwarded outcome would hide it.
-        one.format_level = two.format_level = 3
         group.elect(one)
         await group.settle()
         for old, new, name in ((one, two, "still runs"), (two, one, "has returned")):

@@ -1,11 +1,11 @@
-"""Shards move one at a time to a worker that joins; at level 4, after their steps (SV-6)."""
+"""Shards move one at a time to a worker that joins, and no step runs twice (SV-6)."""
 
 from __future__ import annotations
 
-from sim.harness.server import Level4ServerHarness
+from sim.harness.server import ServerHarness
 
 
-def play(play: Level4ServerHarness) -> None:
+def play(play: ServerHarness) -> None:
     async def story() -> None:
         first, second = await play.settle()
         second.is_away = True

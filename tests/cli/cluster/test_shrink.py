@@ -23,7 +23,6 @@ def shrink(fusee, group, names, *options):
         (3, {}, "r1,r2", 5, "only a group of five can shrink"),
         (3, {}, "x,y", 5, "only a group of five can shrink"),
         (5, {"is_full": True}, "r3,r4", 5, "r0 would stay, but has a full disk"),
-        (5, {"format_level": 5}, "r3,r4", 5, "run `fusee cluster upgrade --finalize`"),
     ],
 )
 def test_a_change_that_cannot_work_is_refused(fusee, size, changes, names, code, text):

@@ -91,8 +91,7 @@ def test_without_a_quorum_nothing_of_the_past_is_shown_as_now_and_it_exits_4(fus
         group.change([2], status="view_change", is_leading=False, peers=heard)
         group.kill(0, 1)
         result = ask(fusee, group, "status", slot=2)
-        lenient = ask(fusee, group, "status", "--unavailable-if", "no-primary", slot=2)
-    assert (result.exit_code, lenient.exit_code) == (4, 4)
+    assert result.exit_code == 4
     assert "state   unavailable: no quorum (1 of 3 answers, 2 needed)\n" in result.stdout
     assert "primary   none known" in result.stdout
     assert "last    r1, view 13, until 21s ago\n" in result.stdout

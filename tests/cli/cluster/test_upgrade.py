@@ -6,13 +6,28 @@ import json
 
 import pytest
 
+from fusee.admin.messages import OwnerInfo, encode_message
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.admin_messages import InterruptedStep, RaiseLevel, Replaced, RequestRefusal
+from fusee.wire.admin_messages import (
+    InterruptedStep,
+    RaiseLevel,
+    Replaced,
+    RequestRefusal,
+    RunsAnswer,
+)
 from tests.support.fakes.fake_replicas import staged
 
 
 def run(fusee, group, *command):
     return fusee("cluster", *command, "--seed", group.addresses[0])
+
+
+def answer_raises(group, answer):
+    """Let `answer` reply to `RaiseLevel`. The primary's engine says that it has no workers."""
+    info = RunsAnswer(encode_message(OwnerInfo(1, "0", [], 0, 0)))
+    group.on_question = lambda slot, asked: (
+        answer(slot, asked) if isinstance(asked, RaiseLevel) else info
+    )
 
 
 def raises_asked(group):
@@ -23,37 +38,37 @@ def test_the_levels_are_shown_with_what_is_left_to_do(fusee):
     with staged(readable_level=NEWEST_LEVEL) as group:
         ready = run(fusee, group, "upgrade")
         status = run(fusee, group, "status")
-        group.change([1], readable_level=1)
+        group.change([1], readable_level=8)
         group.kill(2)
         mixed = run(fusee, group, "upgrade")
         document = json.loads(run(fusee, group, "upgrade", "-o", "json").stdout)
 
-    assert ready.stdout.startswith("orders is at format level 1\n")
+    assert ready.stdout.startswith("orders is at format level 8\n")
     assert ready.stdout.endswith("Commit it: fusee cluster upgrade --finalize\n")
-    assert "format    level 1, upgrade not finalized" in status.stdout
-    assert "r1 reads only format level 1: upgrade Fusee on it\nr2 does not answer" in mixed.stdout
-    assert [one["readable_level"] for one in document["replicas"]] == [NEWEST_LEVEL, 1, None]
-    assert (document["format_level"], document["can_finalize"]) == (1, False)
+    assert "format    level 8, upgrade not finalized" in status.stdout
+    assert "r1 reads only format level 8: upgrade Fusee on it\nr2 does not answer" in mixed.stdout
+    assert [one["readable_level"] for one in document["replicas"]] == [NEWEST_LEVEL, 8, None]
+    assert (document["format_level"], document["can_finalize"]) == (8, False)
     assert raises_asked(group) == []
 
 
 @pytest.mark.parametrize(
     ("older", "dead", "text"),
     [
-        ([1], [], "r1 reads only format level 1"),
+        ([1], [], "r1 reads only format level 8"),
         ([], [2], "r2 does not answer"),
         ([0, 1, 2], [], f"no replica reads format level {NEWEST_LEVEL}"),
     ],
 )
 def test_finalizing_is_refused_while_a_member_is_older_or_unreachable(fusee, older, dead, text):
     with staged(readable_level=NEWEST_LEVEL) as group:
-        group.change(older, readable_level=1)
+        group.change(older, readable_level=8)
         group.kill(*dead)
         result = run(fusee, group, "upgrade", "--finalize")
 
     assert result.exit_code == 5
     assert text in result.stderr
-    assert "The group stays at format level 1" in result.stderr
+    assert "The group stays at format level 8" in result.stderr
     assert raises_asked(group) == []
 
 
@@ -66,14 +81,14 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
             group.change(range(3), epoch=2, format_level=question.format_level)
             return Replaced(2)
 
-        group.on_question = answer
+        answer_raises(group, answer)
         result = run(fusee, group, "upgrade", "--finalize")
         group.kill(2)
         again = run(fusee, group, "upgrade", "--finalize")
 
     assert (result.exit_code, again.exit_code) == (0, 0)
     assert result.stdout.startswith(f"orders is at format level {NEWEST_LEVEL}\n")
-    assert result.stdout.endswith(f"Finalized: the format level went from 1 to {NEWEST_LEVEL}.\n")
+    assert result.stdout.endswith(f"Finalized: the format level went from 8 to {NEWEST_LEVEL}.\n")
     assert "Finalized" not in again.stdout
     assert len(raises_asked(group)) == 2
 
@@ -88,7 +103,7 @@ def test_finalizing_reports_the_steps_that_each_attempt_has_interrupted(fusee):
             group.change(range(3), epoch=2, format_level=question.format_level)
             return Replaced(2, (second,))
 
-        group.on_question = answer
+        answer_raises(group, answer)
         result = run(fusee, group, "upgrade", "--finalize", "--grace", "7", "-o", "json")
 
     assert [one.grace_ms for one in raises_asked(group)] == [7_000, 7_000]
@@ -105,7 +120,7 @@ def test_finalizing_reports_the_steps_that_each_attempt_has_interrupted(fusee):
 )
 def test_a_refusal_of_the_primary_is_told_from_an_unknown_outcome(fusee, reason, exit_code, text):
     with staged(readable_level=NEWEST_LEVEL) as group:
-        group.on_question = lambda slot, question: RequestRefusal(reason, "because")
+        answer_raises(group, lambda slot, question: RequestRefusal(reason, "because"))
         result = run(fusee, group, "upgrade", "--finalize", "--timeout", "0.2")
 
     assert (result.exit_code, text in result.stderr) == (exit_code, True)

@@ -162,7 +162,6 @@ def test_a_group_grows_with_a_release_that_works_and_can_turn_back(pods, size, e
     ("pods", "changes", "expected"),
     [
         ("old, old, old, old, old", {}, "scale 0123"),
-        ("old, old, old, old, old", {"level": 5}, "wait"),
         ("old, old, old repairing, old, old", {}, "wait"),
         ("old, old, old drained, old, old", {}, "wait"),
         ("old, old, old unreachable, old, old", {}, "wait"),

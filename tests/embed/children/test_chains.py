@@ -21,24 +21,15 @@ async def end_of_chain(world) -> tuple[int, str]:
     return number, await world.engine.get(follow_up, f"t-{number}").result()
 
 
-@pytest.mark.parametrize(
-    ("settings", "level", "last", "text"),
-    [
-        ({}, 8, 100, "end"),
-        ({"child_depth": 64}, 8, 65, "nested 65 deep, and the limit is 64"),
-        ({"child_depth": 3}, 8, 4, "nested 4 deep, and the limit is 3"),
-        ({}, 7, 65, "nested 65 deep, and the limit is 64"),
-    ],
-)
+@pytest.mark.parametrize("settings", [{}, {"child_depth": 3}])
 @in_loop
-async def test_only_a_set_depth_or_a_lower_level_ends_a_chain(settings, level, last, text):
+async def test_no_depth_ends_a_chain(settings):
     async with opened(follow_up, **settings) as world:
-        world.core.log.format_level = level
         await world.engine.start(follow_up, "t-1", 1, 100)
 
         number, result = await end_of_chain(world)
 
-    assert (number, text in result) == (last, True)
+    assert (number, result) == (100, "end")
 
 
 @workflow
@@ -57,39 +48,6 @@ async def nests(ctx: Context, number: int, abandons: int) -> int:
 async def test_an_abandoned_child_may_nest_as_deeply_as_any_child_of_a_root(abandons, last):
     async with opened(nests) as world:
         assert await world.engine.run(nests, "n-0", 0, abandons) == last
-
-
-@in_loop
-async def test_a_run_of_level_7_continues_its_chain_and_a_refusal_stays_on_replay():
-    @workflow
-    async def late(ctx: Context) -> list[str]:
-        ends = []
-        for name in ("before", "after"):
-            try:
-                await ctx.options(close_policy="abandon").child(follow_up, name, 1, 1)
-                ends.append("started")
-            except ChildLimitExceeded:
-                ends.append("refused")
-            await ctx.wait_for("go")
-        return ends
-
-    @workflow
-    async def deep(ctx: Context, number: int) -> list[str]:
-        child_id = f"d-{number + 1}"
-        return await (
-            ctx.child(deep, child_id, number + 1) if number < 63 else ctx.child(late, "l")
-        )
-
-    async with opened(deep, late, follow_up) as world:
-        world.core.log.format_level = 7
-        await world.engine.start(deep, "d-0", 0)
-        await world.settle()
-
-    async with opened(deep, late, follow_up, log=world.log) as world:
-        for _ in range(2):
-            await world.engine.get(late, "l").signal("go")
-
-        assert await world.engine.get(deep, "d-0").result() == ["refused", "started"]
 
 
 @in_loop

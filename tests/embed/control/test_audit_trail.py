@@ -23,11 +23,9 @@ from fusee import (
 )
 from fusee.api.encryption import without_key
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest, ShowRequest
-from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.engine.audit_trail import FULL_PAGES_MAX
 from fusee.engine.runs.run_table import AUDIT_IDS, SETTING_CHANGES_ID
 from fusee.testing import Simulator
-from tests.embed.group.test_calls import three
 from tests.embed.stores.test_damaged_stores import change
 from tests.encryption.groups import keyed_replicas
 from tests.server.scripted import with_manual_time
@@ -192,28 +190,6 @@ async def test_a_server_loses_no_entry_of_concurrent_deletions(tmp_path):
 
         for name in names:
             assert "'anna' deleted it" in await in_time(gone_text(engine, name))
-
-
-@in_loop
-async def test_below_level_5_an_action_is_only_logged(caplog):
-    async with three(plain) as (_, replicas):
-        engine = replicas[1].engine
-        for replica in replicas:
-            replica.format_level = 4
-        await asyncio.gather(engine.run(plain, "a"), engine.run(plain, "b"))
-
-        with acting_as("anna"):
-            await engine.delete("a")
-            await engine.schedules.put("n", NEVER, plain)
-            assert (await engine.schedules.describe("n")).control_events == []
-            assert not any(map(replicas[0].engine.runtime.core.table.last_ordinal, AUDIT_IDS))
-            for replica in replicas:
-                replica.format_level = NEWEST_LEVEL
-            await engine.delete("b")
-
-        assert "or its retention was over" in await gone_text(engine, "a")
-        assert "'anna' has deleted run 'a/1'" in caplog.text
-        assert "'anna' deleted it" in await gone_text(engine, "b")
 
 
 @in_loop

@@ -14,12 +14,9 @@ from tests.support.aio import in_loop
 from tests.worker.deployment import deployed, in_time
 
 
-@pytest.mark.parametrize("level", [4, 5])
 @in_loop
-async def test_every_action_works_and_names_its_actor_from_level_5_on(level):
+async def test_every_action_works_and_names_its_actor():
     async with three() as (group, replicas):
-        for replica in replicas:
-            replica.engine.runtime.core.log.format_level = level
         run = await replicas[2].engine.start(waiter, "a", "one")
 
         with acting_as("anna", "why"):
@@ -30,12 +27,8 @@ async def test_every_action_works_and_names_its_actor_from_level_5_on(level):
         group.elect(replicas[1])
         await group.settle()
 
-        if level == 5:
-            actions = ("pause", "reset", "signal other", "terminate")
-            assert sorted(await events(reset)) == [(action, "anna", "why") for action in actions]
-        else:
-            expected = [("reset", "", ""), ("pause", "", "why"), ("terminate", "", "why")]
-            assert await events(reset) == expected
+        actions = ("pause", "reset", "signal other", "terminate")
+        assert sorted(await events(reset)) == [(action, "anna", "why") for action in actions]
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-import pytest
-
 import fusee
 from tests.embed.children.flows import FLOWS, awaiter, follow_up, go, waiter
 from tests.embed.group.test_calls import three
@@ -52,15 +50,3 @@ async def test_a_schedule_keeps_its_headers_and_its_count_of_repeats_in_a_failov
         await group.settle()
 
         assert await third.engine.get(tenant, "s@2024-05-01T00:00:00Z-repeat-2").result() == "acme"
-
-
-@in_loop
-async def test_a_run_of_a_lower_level_starts_no_child():
-    async with three(*FLOWS) as (_, replicas):
-        for replica in replicas:
-            replica.engine.runtime.core.log.format_level = 3
-
-        with pytest.raises(fusee.WorkflowFailed, match="UpgradeRequired.*needs format level 5"):
-            await replicas[0].engine.run(awaiter, "p", "c")
-
-        assert await replicas[0].engine.get(awaiter, "p").journal() == []

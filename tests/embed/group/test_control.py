@@ -80,24 +80,3 @@ async def test_the_next_primary_keeps_the_delay_and_the_deadline():
         with pytest.raises(fusee.WorkflowTimedOut):
             await group.finish(run.result())
         assert [entry.kind for entry in await run.journal()] == ["wait for signal", "cancellation"]
-
-
-@pytest.mark.parametrize("caller", [0, 2], ids=["primary", "backup"])
-@in_loop
-async def test_a_lower_level_refuses_and_its_runs_can_be_cancelled_after_the_upgrade(caller):
-    async with three() as (_, replicas):
-        engine = replicas[caller].engine
-        for replica in replicas:
-            replica.engine.runtime.core.log.format_level = 3
-        run = await engine.start(waiter, "a", "one")
-        with pytest.raises(fusee.UpgradeRequired, match="needs format level 4"):
-            await run.cancel()
-        with pytest.raises(fusee.UpgradeRequired, match="a delay, a timeout or a memo"):
-            await engine.options(timeout="1h").start(waiter, "b", "two")
-
-        for replica in replicas:
-            replica.engine.runtime.core.log.format_level = 4
-        await run.cancel()
-
-        with pytest.raises(fusee.WorkflowCancelled):
-            await run.result()

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from fusee import Context, EncodeError, Engine, Signal, workflow
 from fusee.admin.plans.init import InitRefused, plan_init
 from fusee.admin.status.poll import ask
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, level_needed
 from fusee.io.disk.new_directory import create_directory
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.clone import write_log
@@ -89,7 +89,7 @@ def group_at_level_1(
         Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(names)
     )
     for member in members:
-        new = new_member(BootstrapPoint(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
+        new = new_member(BootstrapPoint(GROUP, format_level=OLDEST_LEVEL), members, member.slot)
         make_directory(directory / member.name, new)
     return Replicas(directory, workflows, addresses)
 
@@ -187,7 +187,7 @@ async def test_the_primary_raises_no_level_while_a_member_is_away(tmp_path):
 
 def test_a_copy_keeps_its_level_and_a_standalone_engine_takes_the_newest(tmp_path):
     source = tmp_path / "source"
-    new = NewGroup(GROUP, bytes(16), format_level=INITIAL_LEVEL)
+    new = NewGroup(GROUP, bytes(16), format_level=OLDEST_LEVEL)
     create_directory(source, partial(write_log, new=new, batches=()))
 
     async def use() -> None:
@@ -199,7 +199,7 @@ def test_a_copy_keeps_its_level_and_a_standalone_engine_takes_the_newest(tmp_pat
     copy(source, tmp_path / "after")
 
     levels = [read_superblock(tmp_path / name).format_level for name in ("before", "after")]
-    assert levels == [INITIAL_LEVEL, NEWEST_LEVEL]
+    assert levels == [OLDEST_LEVEL, NEWEST_LEVEL]
 
 
 def planned_level(*standings, log_of=None, level_max=None) -> int:
@@ -209,36 +209,38 @@ def planned_level(*standings, log_of=None, level_max=None) -> int:
 
 
 def test_a_new_group_takes_the_newest_level_that_all_its_replicas_read():
-    new = [blank(slot, readable_level=2) for slot in range(3)]
+    new = [blank(slot, readable_level=9) for slot in range(3)]
 
-    assert planned_level(*new) == 2
-    assert planned_level(*new[:2], blank(2)) == 1
+    assert planned_level(*new) == 9
+    assert planned_level(*new[:2], blank(2, readable_level=8)) == 8
+    with pytest.raises(InitRefused, match=r"r2 runs release .*: upgrade Fusee on it"):
+        planned_level(*new[:2], blank(2, readable_level=7))
 
 
 def test_an_operator_can_found_a_group_at_a_lower_level_but_not_below_its_log():
-    new = [blank(slot, readable_level=5) for slot in range(3)]
-    first = blank(0, has_log=True, group_id=GROUP, readable_level=5, format_level=5)
+    new = [blank(slot, readable_level=9) for slot in range(3)]
+    first = blank(0, has_log=True, group_id=GROUP, readable_level=9, format_level=9)
 
-    assert [planned_level(*new, level_max=level) for level in (4, 6)] == [4, 5]
-    with pytest.raises(InitRefused, match="r0 is already at format level 5"):
-        planned_level(first, *new[1:], log_of="r0", level_max=4)
+    assert [planned_level(*new, level_max=level) for level in (8, 10)] == [8, 9]
+    with pytest.raises(InitRefused, match="r0 is already at format level 9"):
+        planned_level(first, *new[1:], log_of="r0", level_max=8)
 
 
 def test_a_founding_that_was_cut_off_goes_on_at_its_level():
-    new = blank(0, group_id=GROUP, readable_level=2)
+    new = blank(0, group_id=GROUP, readable_level=9)
     reserved = [
         replace(new, slot=row.slot, name=row.name, address=row.address, incarnation=row.incarnation)
         for row in table()[1:]
     ]
 
-    assert planned_level(standing(0, readable_level=2, format_level=1), *reserved) == 1
+    assert planned_level(standing(0, readable_level=9, format_level=8), *reserved) == 8
 
 
 def test_no_group_is_founded_below_the_level_of_its_first_log():
-    first = blank(0, has_log=True, group_id=GROUP, readable_level=2, format_level=2)
+    first = blank(0, has_log=True, group_id=GROUP, readable_level=9, format_level=9)
 
-    with pytest.raises(InitRefused, match="r1 reads only level 1: upgrade Fusee on it"):
-        planned_level(first, blank(1), blank(2), log_of="r0")
+    with pytest.raises(InitRefused, match="r1 reads only level 8: upgrade Fusee on it"):
+        planned_level(first, *(blank(slot, readable_level=8) for slot in (1, 2)), log_of="r0")
 
 
 def test_a_feature_that_needs_a_level_names_the_command():

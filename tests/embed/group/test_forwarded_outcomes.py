@@ -196,14 +196,12 @@ async def test_a_function_that_returns_early_because_of_a_close_runs_again(tmp_p
         assert await engine.get(flow, "a").result() == "whole"
 
 
-@pytest.mark.parametrize(("level", "count"), [(5, 0), (6, 1)])
-def test_a_stall_is_reported_only_from_format_level_6_on(level, count):
+def test_a_stall_is_reported():
     async def scene(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
         jobs.elect(two)
-        one.format_level = level
 
         one.member.forwarder.deposed([], [], StalledReign(1, 0, 1, {}, [outcome(1).step]))
 
-        assert one.member.forwarder.queued == count
+        assert one.member.forwarder.queued == 1
 
     Jobs(RoleHarness()).scene(scene)

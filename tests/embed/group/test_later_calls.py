@@ -10,8 +10,14 @@ import pytest
 from fusee import Completion, Context, PayloadMismatch, UpgradeRequired, WorkflowFailed, workflow
 from tests.embed.group.test_calls import three
 from tests.support.aio import in_loop
+from tests.support.run_levels import started_at
 
-REFUSING, ALLOWING = 5 - 1, 5
+
+@pytest.fixture
+def old_release(monkeypatch):
+    """Refuse each new call, as the releases did below format level 5, until `undo` is called."""
+    monkeypatch.setattr("fusee.sdk.ops.later_calls.is_past_journal", lambda activation: False)
+    return monkeypatch
 
 
 @workflow
@@ -67,25 +73,20 @@ async def served(ctx: Context) -> None:
     await ctx.wait_for("end")
 
 
-def set_level(replicas, level):
-    for replica in replicas:
-        replica.format_level = level
-
-
 @pytest.mark.parametrize("call", ["child", "cancel", "completion"])
 @pytest.mark.parametrize("run_level", [1, 3])
 @in_loop
 async def test_a_call_works_once_the_upgrade_is_final_and_a_replay_keeps_its_refusal(
-    run_level, call
+    old_release, run_level, call
 ):
     async with three(twice, child, idle) as (group, replicas):
         engine = replicas[2].engine
-        set_level(replicas, run_level)
-        await engine.start(idle, "idle")
-        run = await engine.start(twice, "t", call)
+        with started_at(run_level):
+            await engine.start(idle, "idle")
+            run = await engine.start(twice, "t", call)
         await group.settle()
 
-        set_level(replicas, ALLOWING)
+        old_release.undo()
         await run.signal("go")
         await group.settle()
         group.elect(replicas[1])
@@ -95,31 +96,29 @@ async def test_a_call_works_once_the_upgrade_is_final_and_a_replay_keeps_its_ref
 
 
 @in_loop
-async def test_a_run_that_a_refusal_has_failed_is_retried_once_the_upgrade_is_final():
+async def test_a_run_that_a_refusal_has_failed_is_retried_once_the_upgrade_is_final(old_release):
     async with three(parent, child) as (_, replicas):
-        set_level(replicas, 1)
-        run = await replicas[0].engine.start(parent, "p")
-        set_level(replicas, REFUSING)
+        with started_at(1):
+            run = await replicas[0].engine.start(parent, "p")
         await run.signal("go")
         with pytest.raises(
             WorkflowFailed, match="needs format level 5 in a run that started at level 1"
         ):
             await run.result()
 
-        set_level(replicas, ALLOWING)
+        old_release.undo()
 
         assert await (await run.retry()).result() == "done"
 
 
 @in_loop
-async def test_a_refusal_that_an_update_has_reported_is_not_taken_back():
+async def test_a_refusal_that_an_update_has_reported_is_not_taken_back(old_release):
     async with three(served, child) as (group, replicas):
-        set_level(replicas, 3)
-        run = await replicas[2].engine.start(served, "s")
-        set_level(replicas, REFUSING)
+        with started_at(3):
+            run = await replicas[2].engine.start(served, "s")
         assert await run.update("attempt") == "refused"
 
-        set_level(replicas, ALLOWING)
+        old_release.undo()
         group.elect(replicas[1])
 
         assert await run.update("attempt") == "called"
@@ -136,13 +135,13 @@ async def shows_refusal(ctx: Context) -> str:
 
 
 @in_loop
-async def test_a_refusal_at_the_end_of_the_last_turn_is_not_taken_back():
+async def test_a_refusal_at_the_end_of_the_last_turn_is_not_taken_back(old_release):
     async with three(shows_refusal, child) as (group, replicas):
-        set_level(replicas, 3)
-        run = await replicas[2].engine.start(shows_refusal, "s")
+        with started_at(3):
+            run = await replicas[2].engine.start(shows_refusal, "s")
         assert await run.query("seen") == "refused"
 
-        set_level(replicas, ALLOWING)
+        old_release.undo()
         group.elect(replicas[1])
         await run.signal("end")
 
@@ -163,11 +162,11 @@ async def asks_for_zone(ctx: Context) -> str:
 
 
 @in_loop
-async def test_the_child_of_an_old_run_gets_its_arguments_as_any_new_run_does():
+async def test_the_child_of_an_old_run_gets_its_arguments_as_any_new_run_does(old_release):
     async with three(asks_for_zone, zone_of) as (_, replicas):
-        set_level(replicas, 1)
-        run = await replicas[0].engine.start(asks_for_zone, "p")
-        set_level(replicas, ALLOWING)
+        with started_at(1):
+            run = await replicas[0].engine.start(asks_for_zone, "p")
+        old_release.undo()
 
         await run.signal("go")
 
@@ -185,11 +184,11 @@ async def miscalls(ctx: Context) -> None:
 
 
 @in_loop
-async def test_a_call_with_bad_arguments_raises_the_same_error_live_and_on_replay():
+async def test_a_call_with_bad_arguments_raises_the_same_error_live_and_on_replay(old_release):
     async with three(miscalls, zone_of) as (group, replicas):
-        set_level(replicas, 3)
-        run = await replicas[2].engine.start(miscalls, "p")
-        set_level(replicas, ALLOWING)
+        with started_at(3):
+            run = await replicas[2].engine.start(miscalls, "p")
+        old_release.undo()
         await run.signal("go")
         await group.settle()
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from fusee import UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.kinds import QueueRule
 from tests.embed.group.test_calls import three
 from tests.embed.runs import test_queue_waits as waits
 from tests.embed.runs.test_debounce import slow
-from tests.embed.runs.test_queues import TWO, go, job, stamp, use_of
+from tests.embed.runs.test_queues import TWO, go, job, use_of
 from tests.support.aio import in_loop
+from tests.support.run_levels import started_at
 
 
 @in_loop
@@ -72,34 +72,13 @@ async def test_a_backup_gets_the_result_of_the_run_that_a_debounced_start_has_as
         assert await following.result() == "last"
 
 
-@in_loop
-async def test_queues_and_debounce_are_refused_until_the_group_has_level_5():
-    async with three(job, stamp) as (_, replicas):
-        for replica in replicas:
-            replica.format_level = 4
-        for engine in (replicas[0].engine, replicas[1].engine):
-            for call in (
-                engine.start(stamp, "a"),
-                engine.options(debounce="1s").start(job, "a"),
-                engine.queues.pause(TWO),
-            ):
-                with pytest.raises(UpgradeRequired, match="format level 5"):
-                    await call
-
-        for replica in replicas:
-            replica.format_level = NEWEST_LEVEL
-
-        assert await engine.run(stamp, "a")
-
-
 @pytest.mark.parametrize(("level", "expected"), [(5, "refused"), (NEWEST_LEVEL, "ran")])
 @in_loop
 async def test_a_run_can_await_a_child_in_its_own_queue_from_level_6_on(level, expected):
     async with three(waits.caller, waits.leaf) as (_, replicas):
-        for replica in replicas:
-            replica.format_level = level
         view = replicas[1].engine.options(queue=TWO)
-        run = await view.start(waits.caller, "c", "two", {}, "await")
+        with started_at(level):
+            run = await view.start(waits.caller, "c", "two", {}, "await")
 
         await run.signal(waits.go)
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from fusee import UpgradeRequired, WorkflowTerminated, WorkflowTimedOut
-from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.engine.runs.run_table import RATES_ID
+from fusee import WorkflowTerminated
 from tests.embed.children.flows import go, waiter
-from tests.embed.children.test_reopened import idle, reopen, tolerant
+from tests.embed.children.test_reopened import reopen, tolerant
 from tests.embed.group.test_calls import three
 from tests.embed.steps.test_slow_rates import notify
 from tests.support.aio import in_loop, until
@@ -69,25 +67,3 @@ async def test_a_reset_child_gets_its_close_policy_from_the_next_primary():
 
         with pytest.raises(WorkflowTerminated):
             await child.result()
-
-
-@in_loop
-async def test_a_group_at_level_4_records_no_rate_and_renews_no_time_limit():
-    async with three(notify, idle) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 4
-        engine = replicas[0].engine
-        await engine.run(notify, "a", ["a"])
-        assert engine.runtime.core.table.last_ordinal(RATES_ID) == 0
-        run = await engine.options(timeout="1s").start(idle, "late")
-        await group.settle()
-        assert group.skip()
-        with pytest.raises(WorkflowTimedOut):
-            await run.result()
-        with pytest.raises(UpgradeRequired, match="past its time limit needs format level 5"):
-            await run.retry()
-
-        for replica in replicas:
-            replica.format_level = NEWEST_LEVEL
-
-        assert (await run.retry()).ordinal == 2

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from fusee import Context, ResetNotConfirmed, UpgradeRequired, WorkflowFailed, workflow
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee import Context, ResetNotConfirmed, WorkflowFailed, workflow
 from tests.embed.group.test_calls import three
 from tests.embed.runs.test_reset import bulky_of, checkout_of, note
 from tests.support.aio import in_loop, until
 from tests.support.fakes.payments import Bank, review
+from tests.support.run_levels import started_at
 
 
 @pytest.mark.parametrize("verb", ["reset", "retry"])
@@ -65,30 +65,7 @@ async def test_a_failover_in_the_middle_of_a_copy_loses_nothing(surviving):
 
 
 @in_loop
-async def test_an_integration_takes_its_new_branch_only_when_every_replica_has_it(caplog):
-    @workflow
-    async def ask(ctx: Context) -> list[bool]:
-        before = [ctx.patched("fee"), ctx.patched("fusee.order")]
-        await ctx.wait_for(review)
-        return [*before, ctx.patched("fusee.order")]
-
-    async with three(ask) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 5
-        run = await replicas[2].engine.start(ask, "o")
-        await group.settle()
-
-        for replica in replicas:
-            replica.format_level = NEWEST_LEVEL
-        group.elect(replicas[1])
-        await run.signal(review, True)
-
-        assert await run.result() == [True, False, True]
-        assert "old branch" not in caplog.text
-
-
-@in_loop
-async def test_a_run_of_an_earlier_level_is_patched_and_reset_once_the_group_is_upgraded(caplog):
+async def test_a_run_of_an_earlier_level_is_patched_and_reset():
     @workflow
     async def bill(ctx: Context) -> list[bool]:
         before = ctx.patched("fee")
@@ -98,27 +75,17 @@ async def test_a_run_of_an_earlier_level_is_patched_and_reset_once_the_group_is_
         return [before, after]
 
     async with three(bill) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 1
-        run = await replicas[2].engine.start(bill, "o")
+        with started_at(1):
+            run = await replicas[2].engine.start(bill, "o")
         await group.settle()
-        assert "takes the old branch: patch 'fee' needs format level 4" in caplog.text
-        assert "[old-patch-branch]" in caplog.text
-        for engine in (replicas[0].engine, replicas[2].engine):
-            with pytest.raises(UpgradeRequired):
-                await engine.get(bill, "o").reset(to=1)
-            with pytest.raises(UpgradeRequired):
-                await engine.get(bill, "o").retry()
 
-        for replica in replicas:
-            replica.format_level = NEWEST_LEVEL
         await run.signal(review, True)
         await group.settle()
         await run.reset(to=3)
         group.elect(replicas[1])
         await run.signal(review, True)
 
-        assert await run.result() == [False, True]
+        assert await run.result() == [True, True]
 
 
 @pytest.mark.parametrize(("surviving", "ordinal"), [(0, 1), (1, 2), (3, 2), (9, 1)])
@@ -145,19 +112,13 @@ async def test_a_failover_in_the_middle_of_a_fork_leaves_one_complete_run(surviv
 
 
 @in_loop
-async def test_a_run_of_an_earlier_level_is_forked_once_the_group_is_at_level_5():
+async def test_a_run_of_an_earlier_level_is_forked():
     checkout = checkout_of(Bank())
     async with three(checkout) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 4
-        run = await replicas[2].engine.start(checkout, "o")
+        with started_at(4):
+            run = await replicas[2].engine.start(checkout, "o")
         await group.settle()
-        for replica in (replicas[0], replicas[2]):
-            with pytest.raises(UpgradeRequired, match="a reset to a new ID needs format level 5"):
-                await replica.engine.get(checkout, "o").reset(to=3, new_id="f")
 
-        for replica in replicas:
-            replica.format_level = NEWEST_LEVEL
         fork = await run.reset(to=3, new_id="f")
 
         await fork.signal(review, True)

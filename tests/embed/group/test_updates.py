@@ -67,22 +67,3 @@ async def test_a_caller_waits_for_a_long_handler_across_a_failover(loop: LoopAhe
         await run.signal(release)
 
         assert await call == 5
-
-
-@in_loop
-async def test_a_group_below_the_level_refuses_before_anything_is_recorded():
-    async with three(account) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 4 - 1
-        await replicas[0].engine.start(account, "old")
-
-        for replica in replicas[:2]:
-            with pytest.raises(fusee.UpgradeRequired):
-                await replica.engine.get(account, "old").update(add, 1)
-            with pytest.raises(fusee.UpgradeRequired):
-                await replica.engine.signal_with_start(account, "new", bonus, 1)
-        assert (await replicas[0].engine.count()).total == 1
-        for replica in replicas:
-            replica.format_level = 4
-
-        assert await group.finish(replicas[1].engine.get(account, "old").update(add, 1)) == 2

@@ -165,9 +165,8 @@ async def test_who_closes_second_waits_until_functions_have_had_their_time() -> 
         assert len(world.records(Completed)) == 1
 
 
-@pytest.mark.parametrize(("is_recorded", "calls"), [(False, 2), (True, 1)])
 @in_loop
-async def test_a_setting_decides_whether_an_error_during_the_close_counts(is_recorded, calls):
+async def test_a_step_that_fails_during_the_close_runs_again():
     keys, go_on = [], asyncio.Event()
 
     async def charge() -> None:
@@ -182,7 +181,7 @@ async def test_a_setting_decides_whether_an_error_during_the_close_counts(is_rec
         except LookupError as error:
             return str(error)
 
-    async with opened(pay, drain=30, record_errors_on_close=is_recorded) as world:
+    async with opened(pay, drain=30) as world:
         await world.engine.start(pay, "w")
         await until(lambda: keys)
         closing = asyncio.create_task(world.engine.close())
@@ -193,7 +192,7 @@ async def test_a_setting_decides_whether_an_error_during_the_close_counts(is_rec
 
     async with opened(pay, log=log) as world:
         assert "declined" in await world.engine.get(pay, "w").result()
-    assert keys == ["w/1/1"] * calls
+    assert keys == ["w/1/1"] * 2
 
 
 @in_loop

@@ -653,17 +653,3 @@ async def test_an_encrypted_directory_shows_no_value_and_takes_no_token_without_
     stored = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
     assert b"canary" not in stored
     assert b'"secret"' not in stored
-
-
-@in_loop
-async def test_below_its_format_level_a_completion_is_refused_and_records_nothing():
-    group = Group()
-    async with group.joined(approval) as one:
-        one.format_level = 3
-        group.elect(one)
-        await group.settle()
-
-        run = await one.engine.start(approval, "a")
-
-        assert (await run.result()).startswith("UpgradeRequired: ctx.await_completion needs")
-        assert await run.journal() == []

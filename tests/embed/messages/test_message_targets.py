@@ -31,12 +31,10 @@ async def test_the_target_is_described_whatever_the_signal_is_called(hotel_id: s
         assert [entry.name for entry in await run.journal()] == [f"ready to ship to {hotel_id}"]
 
 
-@pytest.mark.parametrize(("level", "target"), [(2, ""), (3, "hotel-9")])
 @in_loop
-async def test_only_a_group_of_level_3_records_the_target(level: int, target: str) -> None:
+async def test_a_message_records_its_target() -> None:
     group = Group()
     async with group.joined(hotel, trip) as one:
-        one.format_level = level
         group.elect(one)
         await group.settle()
         await one.engine.start(hotel, "hotel-9")
@@ -44,4 +42,4 @@ async def test_only_a_group_of_level_3_records_the_target(level: int, target: st
         await one.engine.run(trip, "trip-9", "hotel-9")
 
         turns = records_of(one.engine.runtime.core.table.latest("trip-9"))
-    assert [r.target for turn in turns for r in turn if type(r) is Scheduled] == [target]
+    assert [r.target for turn in turns for r in turn if type(r) is Scheduled] == ["hotel-9"]

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from fusee import Context, Engine, UpgradeRequired, WorkflowCancelled, WorkflowFailed, workflow
+from fusee import Context, Engine, WorkflowCancelled, WorkflowFailed, workflow
 from fusee.base.diagnostics.entry import LINES_PER_HOUR_MAX, Finding
 from fusee.base.diagnostics.policy import DEFAULT_POLICY
 from fusee.base.diagnostics.tracker import Tracker
@@ -14,6 +14,7 @@ from fusee.node.memory_log import MemoryLog
 from fusee.testing import Simulator
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
+from tests.support.run_levels import started_at
 
 holds_on_replay = pytest.mark.since_level(6, "an older run is held only before a repeated call")
 order = []
@@ -239,10 +240,10 @@ async def test_without_the_check_a_move_is_only_logged(caplog):
 
 
 @in_loop
-async def test_before_an_upgrade_is_finalized_only_a_repeated_call_is_held(caplog):
+async def test_in_a_run_of_level_5_only_a_repeated_call_is_held(caplog):
     async with opened(*WORKFLOWS, storage=MemoryLog()) as world:
-        world.engine.runtime.core.log.format_level = 6 - 1
-        run = await start(world.engine, "ab.c.d")
+        with started_at(5):
+            run = await start(world.engine, "ab.c.d")
         replay(world.engine, "ba.c.d")
         await run.signal("go")
         await until_waiting(run, 3)
@@ -252,8 +253,6 @@ async def test_before_an_upgrade_is_finalized_only_a_repeated_call_is_held(caplo
         await run.signal("go")
 
         await held(run)
-        with pytest.raises(UpgradeRequired, match="level 6"):
-            await run.retry(accept_inputs=True)
 
 
 @in_loop

@@ -26,6 +26,7 @@ from tests.across_workers.cluster import cluster_of
 from tests.compat.level_4_runs import KEY
 from tests.embed.group.test_calls import three
 from tests.support.aio import in_loop
+from tests.support.run_levels import started_at
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -143,25 +144,19 @@ async def test_the_run_store_keeps_the_source_superseded(tmp_path, status, key):
                 await call()
 
 
-@pytest.mark.parametrize(
-    ("level", "status", "error"),
-    [(5, "terminated", RunNotFound), (5, "failed", WorkflowFailed), (6, "failed", RunNotFound)],
-)
+@pytest.mark.parametrize("status", ["terminated", "failed"])
 @in_loop
-async def test_the_next_primary_knows_what_the_level_of_the_deletion_records(level, status, error):
+async def test_the_next_primary_knows_that_the_successor_of_an_old_run_was_deleted(status):
     async with three(payment) as (group, replicas):
-        for replica in replicas:
-            replica.format_level = 5
-        run = await replicas[2].engine.start(payment, "p")
+        with started_at(5):
+            run = await replicas[2].engine.start(payment, "p")
         await pay_after_reset(run, status)
-        for replica in replicas:
-            replica.format_level = level
 
         await replicas[2].engine.delete("p")
         group.elect(replicas[1])
         await group.settle()
 
-        with pytest.raises(error):
+        with pytest.raises(RunNotFound):
             await run.result()
 
 

@@ -12,7 +12,7 @@ import fusee.testing
 from fusee import Context, Queue, WorkflowCancelled, WorkflowTimedOut
 from fusee.journal.pieces import at_once
 from fusee.record.kinds import SlotLent
-from tests.embed.runs.test_queue_waits import deadlocks, go, park_all
+from tests.embed.runs.test_queue_waits import go, park_all
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened, records_in
 
@@ -119,18 +119,6 @@ async def test_a_loan_that_only_waits_for_another_one_is_no_deadlock():
 
         assert await admitted(world) == ["x0"]
         assert world.core.queues.admitter.finder.deadlocks == []
-
-
-@in_loop
-async def test_the_deadlock_is_only_reported_until_level_7_is_finalized():
-    async with opened(*WORKFLOWS) as world:
-        world.node.format_level = 6
-        await fill(world)
-        assert (len(await deadlocks(world)), await admitted(world)) == (1, [])
-
-        world.node.format_level = 7
-
-        assert (await admitted(world), await deadlocks(world)) == (["x0", "y0"], [])
 
 
 @in_loop

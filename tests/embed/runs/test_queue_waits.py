@@ -8,6 +8,7 @@ import pytest
 
 import fusee
 from fusee import ChildLimitExceeded, Context, Queue, Signal
+from fusee.engine.queues.deadlocks import DeadlockFinder
 from fusee.journal.pieces import at_once
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -276,9 +277,16 @@ async def deadlocks(world):
     return list(queues.deadlocks())
 
 
-async def check_a_loan_ends_it(world, workflow_id):
-    """Raise the level from 6 to 7, at which a run lends its slot to its descendant (QU-17)."""
-    world.node.format_level = 7
+@pytest.fixture
+def no_loans(monkeypatch):
+    """Keep a deadlock visible that a loan would end at once, until `undo` is called (QU-17)."""
+    plan = DeadlockFinder._plan_loans
+    monkeypatch.setattr(DeadlockFinder, "_plan_loans", lambda finder, blocked: plan(finder, {}))
+    return monkeypatch
+
+
+async def check_a_loan_ends_it(world, workflow_id, no_loans):
+    no_loans.undo()
     assert await deadlocks(world) == []
     assert await world.engine.get(caller, workflow_id).result() == "ran"
 
@@ -344,9 +352,8 @@ async def test_a_run_is_a_member_only_if_nothing_else_can_wake_it(how, count):
 
 
 @in_loop
-async def test_a_cycle_may_lead_through_runs_that_are_in_no_queue():
+async def test_a_cycle_may_lead_through_runs_that_are_in_no_queue(no_loans):
     async with opened(*WORKFLOWS) as world:
-        world.node.format_level = 6
         await world.engine.options(queue=ONE).start(relay, "r", "one", "abandon", 1)
         await world.settle()
         await let_call(world, "caller")
@@ -355,26 +362,24 @@ async def test_a_cycle_may_lead_through_runs_that_are_in_no_queue():
             "'caller/1' awaits 'caller-child/1', which waits in queue 'one' for the slot of 'r/1',"
             " which awaits 'r./1', which awaits 'caller/1'"
         ]
-        await check_a_loan_ends_it(world, "caller")
+        await check_a_loan_ends_it(world, "caller", no_loans)
 
 
 @in_loop
-async def test_a_late_wait_for_follow_up_work_is_reported():
+async def test_a_late_wait_for_follow_up_work_is_reported(no_loans):
     async with opened(*WORKFLOWS) as world:
-        world.node.format_level = 6
         await start(world, "x", "one", "one", ABANDON, "await later")
         await let_call(world, "x")
 
         assert await deadlocks(world) == [
             "'x/1' awaits 'x-child/1', which waits in queue 'one' for the slot of 'x/1'"
         ]
-        await check_a_loan_ends_it(world, "x")
+        await check_a_loan_ends_it(world, "x", no_loans)
 
 
 @in_loop
-async def test_parents_are_reported_only_once_they_have_all_slots():
+async def test_parents_are_reported_only_once_they_have_all_slots(no_loans):
     async with opened(*WORKFLOWS) as world:
-        world.node.format_level = 6
         for workflow_id in "xy":
             await world.engine.start(fan_out, workflow_id)
         await let_call(world, "x")

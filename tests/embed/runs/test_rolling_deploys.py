@@ -51,20 +51,15 @@ async def test_the_run_is_held_until_a_replica_with_its_code_leads():
 
 
 @pytest.mark.parametrize(
-    ("accepts", "on_conflict", "level", "advice"),
+    ("accepts", "on_conflict", "advice"),
     [
-        (False, "fail", 2, "set accept_unknown_workflows = true"),
-        (True, "terminate_existing", 2, "accept_unknown_workflows does not apply"),
-        (True, "fail", 1, "accept_unknown_workflows needs format level 2.*upgrade --finalize"),
+        (False, "fail", "set accept_unknown_workflows = true"),
+        (True, "terminate_existing", "accept_unknown_workflows does not apply"),
     ],
 )
 @in_loop
-async def test_otherwise_the_start_is_refused_and_names_the_setting(
-    accepts, on_conflict, level, advice
-):
+async def test_otherwise_the_start_is_refused_and_names_the_setting(accepts, on_conflict, advice):
     async with deploying(accepts=accepts) as (_, old, new):
-        old.format_level = new.format_level = level
-
         with pytest.raises(UnknownWorkflow, match=advice):
             await new.engine.options(on_conflict=on_conflict).start(order_2, "a")
 

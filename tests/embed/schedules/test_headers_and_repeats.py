@@ -7,8 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 import fusee
-from fusee import Context, Every, UpdateRejected, UpgradeRequired, current_step, workflow
-from fusee.record.kinds import ChildScheduled, UpdateRequested
+from fusee import Context, Every, UpdateRejected, current_step, workflow
+from fusee.record.kinds import ChildScheduled
 from fusee.sdk.schedules import messages
 from fusee.sdk.schedules.state import Definition, Timing
 from fusee.sdk.schedules.workflow_v1 import schedule
@@ -167,30 +167,3 @@ async def test_a_repeat_follows_the_overlap_policy_of_backfills_and_can_be_reset
         assert (await schedules.describe("s")).running_ids == [run.id]
         with pytest.raises(TypeError, match="True or False"):
             await schedules.backfill("s", *period, repeat="no")
-
-
-@in_loop
-async def test_both_need_level_8_and_then_work_on_a_schedule_of_level_7():
-    period = at("01:00"), at("01:00")
-    async with opened(export, part, clock=clock_at("12:30")) as world:
-        world.core.log.format_level = 7
-        schedules = world.engine.schedules
-        with pytest.raises(UpgradeRequired, match="a schedule with headers needs format level 8"):
-            await schedules.options(headers=ACME).put("s", HOURLY, export)
-        assert world.records(UpdateRequested) == []
-        await schedules.options(headers={}).put("s", HOURLY, export)
-        await schedules.backfill("s", *period)
-        with pytest.raises(UpgradeRequired, match="repeats a period needs format level 8"):
-            await schedules.backfill("s", *period, repeat=True)
-        with pytest.raises(UpdateRejected, match="needs format level 8"):
-            await world.engine.get(schedule, "fusee:schedule:s").update(
-                messages.BACKFILL, messages.Backfill(0, 0, "skip", repeat=True)
-            )
-
-    async with opened(export, part, log=world.log, clock=clock_at("12:31")) as world:
-        await world.engine.schedules.options(headers=ACME).put("s", HOURLY, export)
-        await world.engine.schedules.backfill("s", *period, repeat=True)
-
-    async with opened(export, part, log=world.log, clock=clock_at("12:32")) as world:
-        assert (await exported(world, "01:00", "-repeat-1"))[2] == ACME
-        assert (await world.engine.schedules.describe("s")).started == 2

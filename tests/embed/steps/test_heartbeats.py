@@ -255,24 +255,3 @@ async def test_a_step_that_a_handover_cuts_off_resumes_from_its_last_details():
 
         assert await run.result() == "half"
         assert group.primary is two
-
-
-@in_loop
-async def test_below_their_format_level_details_reach_a_retry_but_not_the_log():
-    async def twice() -> Any:
-        step = current_step()
-        if step.attempt == 1:
-            step.heartbeat("half")
-            raise ConnectionError
-        return step.details
-
-    flow, group = calling(twice, retry=AT_ONCE), Group()
-    async with group.joined(flow) as one:
-        one.format_level = 3
-        group.elect(one)
-        await group.settle()
-
-        assert await one.engine.run(flow, "a") == "half"
-
-        turns = records_of(one.engine.runtime.core.table.find("a"))
-        assert not any(isinstance(record, Heartbeat) for turn in turns for record in turn)

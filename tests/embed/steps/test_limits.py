@@ -478,21 +478,3 @@ async def test_an_old_primary_warns_of_a_function_that_outlives_its_permit(tmp_p
 
     assert "a/1 still runs on this former primary" in caplog.text
     assert "[step-outlives-engine]" in caplog.text
-
-
-@in_loop
-async def test_below_its_format_level_a_change_is_refused_and_limits_still_apply():
-    group = Group()
-    async with group.joined(one_step) as one:
-        one.format_level = 3
-        group.elect(one)
-        await group.settle()
-        await start_all(one.engine, "ab", "single")
-
-        with pytest.raises(fusee.UpgradeRequired):
-            await one.engine.limits.set(SINGLE, 2)
-
-        assert await use_of(one.engine, "single") == (1, 1, 1)
-        for name in "ab":
-            await held.called(name)
-            held.give(name)

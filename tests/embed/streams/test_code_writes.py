@@ -10,7 +10,6 @@ import pytest
 import fusee
 from fusee import Context, Engine
 from fusee.testing import Replayer
-from sim.harness.engine_group import Group
 from tests.embed.streams.writing import entries, other, out
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
@@ -325,24 +324,6 @@ async def test_a_bad_value_or_the_bound_holds_the_run_whatever_the_code_catches(
         assert "test_code_writes.py" in held.held_text
         await run.terminate()
         assert await entries(run) == ["good"]
-
-
-@in_loop
-async def test_below_their_format_level_items_hold_their_run_until_the_upgrade():
-    @fusee.workflow
-    async def flow(ctx: Context) -> None:
-        await out.write("once")
-
-    async with (group := Group()).joined(flow) as one:
-        one.format_level = 4
-        group.elect(one)
-        run = await one.engine.start(flow, "a")
-        assert "needs format level 5" in (await hold_of(run)).held_text
-
-        one.format_level = 5
-        await run.retry()
-
-        assert await entries(run) == ["once"]
 
 
 @in_loop

@@ -19,6 +19,7 @@ from tests.embed.streams.reading import (
     values,
 )
 from tests.support.aio import in_loop
+from tests.support.run_levels import started_at
 
 
 @pytest.mark.parametrize(("order", "stream"), [("say link", tokens), ("url link", url)], ids=str)
@@ -112,12 +113,11 @@ def test_a_reader_passes_over_an_expired_reset_unless_that_has_marked_its_stream
 @in_loop
 async def test_a_run_that_has_continued_below_level_6_may_have_written_any_stream():
     async with (group := Group()).joined(speaker) as one:
-        one.format_level = 5
         group.elect(one)
-        run = await spoken(one.engine, "say unrecorded", "continue", "url one")
+        with started_at(5):
+            run = await spoken(one.engine, "say unrecorded", "url one")
         await run.latest(url)
 
-        one.format_level = 6
         await tell(run, "continue", "continue", "end")
         await run.result()
 

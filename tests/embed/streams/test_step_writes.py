@@ -428,18 +428,6 @@ async def test_a_value_does_not_count_if_the_last_items_of_its_step_were_refused
         assert text.startswith("StreamLimitExceeded: run a/1 would have more than 1,000 streams")
 
 
-@in_loop
-async def test_below_their_format_level_items_fail_their_step():
-    flow, group = calling(count_async, 1, retry=AT_ONCE), Group()
-    async with group.joined(flow) as one:
-        one.format_level = 4
-        group.elect(one)
-
-        text = await one.engine.run(flow, "a")
-
-        assert text.startswith("UpgradeRequired: writing to a stream needs format level 5")
-
-
 @pytest.mark.parametrize("is_async", [True, False], ids=["async", "thread"])
 @in_loop
 async def test_a_writer_that_never_pauses_waits_for_the_disk_and_ends_with_its_engine(is_async):

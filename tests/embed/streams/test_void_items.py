@@ -10,15 +10,12 @@ from msgspec.structs import replace
 from fusee import (
     Context,
     Engine,
-    Retry,
-    StreamReader,
     StreamRestart,
     WorkflowFailed,
-    step,
     workflow,
 )
 from fusee.engine.reports.page_types import ItemPage
-from fusee.engine.streams.read import MARKERS_MAX, find_page
+from fusee.engine.streams.read import MARKERS_MAX
 from fusee.record.items import RUN_OFFSETS
 from tests.embed.streams.reading import (
     collect,
@@ -104,7 +101,7 @@ async def test_a_reader_is_left_with_the_items_of_the_result(seed):
 @in_every_mode
 @in_loop
 async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tmp_path):
-    async with engine_in(mode, tmp_path) as (engine, table):
+    async with engine_in(mode, tmp_path) as (engine, _):
         run = await spoken(engine, "say a", "say b", "url u", "say c", "end")
         await run.result()
 
@@ -116,9 +113,6 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
             assert await collect(run.read(tokens, after=entry.offset)) == entries[index:]
         for restarts in (True, "all"):
             assert kept(await collect(run.read(url, restarts=restarts))) == ["u"]
-        # An older primary would refuse the offsets of the other markers.
-        page = find_page(table, "a", 1, "tokens", entries[2].offset, level=5)
-        assert [(one.offset, one.position) for one in page.entries] == [(RUN_OFFSETS, 3)]
         for offset in (RUN_OFFSETS // 2, 2 * RUN_OFFSETS - 1):
             with pytest.raises(ValueError, match="no item of 'a' has the offset"):
                 await collect(run.read(tokens, after=offset))
@@ -164,36 +158,6 @@ class WithoutBounds:
         if not isinstance(reply, ItemPage):
             return reply
         return replace(reply, entries=[replace(one, void_after=0) for one in reply.entries])
-
-
-@pytest.mark.parametrize("key", [None, KEY], ids=["clear", "encrypted"])
-@in_loop
-async def test_a_marker_of_an_older_primary_spares_the_runs_before_a_continue_as_new(key):
-    calls = count()
-
-    async def model() -> None:
-        await tokens.write(str(number := next(calls)))
-        if number in (2, 4):
-            raise ConnectionError
-
-    @step(retry=Retry(2, initial=0))
-    async def retried() -> None:
-        await model()
-
-    @workflow
-    async def flow(ctx: Context, is_first: bool) -> None:
-        await ctx.step(retried)
-        await ctx.step(model)
-        return ctx.continue_as_new(False) if is_first else None
-
-    async with Engine.open(":memory:", workflows=[flow], key=key) as engine:
-        await engine.start(flow, "a", True)
-        await retried_to_the_end(engine, flow, "a")
-        await engine.get(flow, "a").reset(to=1, repeat_effects=True)
-
-        caller = WithoutBounds(engine.runtime.client)
-        reader = StreamReader(caller, "a", 1, tokens, after=None, restarts=True, follows=None)
-        assert kept(await collect(reader)) == ["0", "1", "6", "7"]
 
 
 @pytest.mark.slow

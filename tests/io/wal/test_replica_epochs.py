@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.io.wal.bootstrap import BootstrapPoint, new_learner
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Role
@@ -15,7 +16,9 @@ from tests.support.groups.members import MEMBERS, MemberLog, member_device
 from tests.support.logs import GROUP
 
 NEW = replace(MEMBERS[1], address="elsewhere:7001", incarnation=b"another disk....")
-NEXT = MemberTable(2, (MEMBERS[0], NEW, MEMBERS[2]), BatchId(7, b"the last batch.."), 4)
+NEXT = MemberTable(
+    2, (MEMBERS[0], NEW, MEMBERS[2]), BatchId(7, b"the last batch.."), 4, OLDEST_LEVEL
+)
 
 
 def state_of(log):

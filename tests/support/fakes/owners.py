@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from fusee import Engine
 from fusee.admin.messages import OwnerInfo
 from fusee.admin.socket.server import AdminServer
+from fusee.base.format_levels import NEWEST_LEVEL
 from tests.support.apps import dev_shop as shop
 from tests.support.waiting import wait_until
 
@@ -101,7 +102,7 @@ class ScriptedTarget:
         self.check_usable = check_usable
 
     def info(self):
-        return OwnerInfo(1, "0", [], 0, 0)
+        return OwnerInfo(1, "0", [], 0, 0, format_level=NEWEST_LEVEL)
 
     async def call(self, request):
         return await self._act()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.log.superblock import Member
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
 
@@ -43,6 +44,8 @@ def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **chang
         head_op=op,
         durable_op=op,
         commit_op=op,
+        readable_level=OLDEST_LEVEL,
+        format_level=OLDEST_LEVEL,
         peers=tuple(PeerReport(other, is_connected=True, heard_ms=4, **acked) for other in others),
     )
     return msgspec.structs.replace(sound, **changes)
@@ -53,7 +56,7 @@ def blank(slot: int, **changes) -> StatusReply:
     said = StatusReply(
         "orders", f"r{slot}", table()[slot].address, "1.0.3", ReplicaCondition.BLANK, at_us=NOW_US
     )
-    return msgspec.structs.replace(said, **changes)
+    return msgspec.structs.replace(said, **{"readable_level": OLDEST_LEVEL, **changes})
 
 
 def heard(said: StatusReply, address: str | None = None, *, age_s: int = 0) -> Reply:

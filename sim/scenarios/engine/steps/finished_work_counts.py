@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context, Retry, Signal, current_step
-from fusee.base.format_levels import INITIAL_LEVEL
 from sim.harness.roles import RoleHarness
 from sim.scenarios import ScenarioFailed
 
@@ -211,13 +210,6 @@ async def the_same_engine_leads_again(
     jobs.expect(len(jobs.calls), 1, "calls")
 
 
-async def it_does_so_at_the_first_format_level(
-    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
-) -> None:
-    one.format_level = INITIAL_LEVEL  # Nothing is sent, but the engine keeps its own outcomes.
-    await the_same_engine_leads_again(jobs, one, two)
-
-
 async def a_failure_is_an_attempt(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     await jobs.call(2)
@@ -238,5 +230,4 @@ def play(play: RoleHarness) -> None:
     jobs.scene(it_ends_after_the_deposition)
     jobs.scene(the_copy_is_cancelled, "then-read")
     jobs.scene(the_same_engine_leads_again)
-    jobs.scene(it_does_so_at_the_first_format_level)
     jobs.scene(a_failure_is_an_attempt)

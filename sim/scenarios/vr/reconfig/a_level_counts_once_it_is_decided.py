@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.format_levels import OLDEST_LEVEL
 from sim.harness.upgrade import UpgradeHarness
 
 
@@ -14,4 +14,4 @@ def play(play: UpgradeHarness) -> None:
     play.decide(play.lead(other_than=leader))
     play.mend()
     play.pass_time(100)
-    play.expect(play.levels(0, 1, 2) == {INITIAL_LEVEL}, "an undecided level is in force")
+    play.expect(play.levels(0, 1, 2) == {OLDEST_LEVEL}, "an undecided level is in force")

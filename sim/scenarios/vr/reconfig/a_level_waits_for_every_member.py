@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL
 from sim.harness.upgrade import UpgradeHarness
 
 
@@ -13,11 +13,11 @@ def play(play: UpgradeHarness) -> None:
     play.members[leader].disconnected(older)
     play.finalize(leader)
     play.pass_time(100)
-    play.expect(play.levels(leader) == {INITIAL_LEVEL}, "the level is raised without a member")
+    play.expect(play.levels(leader) == {OLDEST_LEVEL}, "the level is raised without a member")
 
-    play.install(older, INITIAL_LEVEL)
+    play.install(older, OLDEST_LEVEL)
     play.pass_time(100)
-    play.expect(play.levels(leader) == {INITIAL_LEVEL}, "the level is raised over an older member")
+    play.expect(play.levels(leader) == {OLDEST_LEVEL}, "the level is raised over an older member")
 
     play.install(older, NEWEST_LEVEL)
     play.pass_time(100)
