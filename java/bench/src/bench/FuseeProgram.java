@@ -1,5 +1,6 @@
 package bench;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import fusee.Context;
 import fusee.Engine;
 import fusee.Signal;
@@ -11,7 +12,6 @@ import java.util.Map;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Stream;
-import tools.jackson.databind.JsonNode;
 
 /** Measures Fusee with default settings, standalone. */
 final class FuseeProgram {
@@ -87,10 +87,10 @@ final class FuseeProgram {
 
     public static void main(String[] args) throws Exception {
         JsonNode settings = Trial.begin(args);
-        var command = settings.get("command").valueStream().map(JsonNode::asString);
+        var command = settings.get("command").valueStream().map(JsonNode::asText);
         var callers = Executors.newCachedThreadPool(); // A start blocks its caller.
         try (Engine engine = Engine.builder()
-                .directory(Path.of(settings.get("dir").asString()))
+                .directory(Path.of(settings.get("dir").asText()))
                 .command(command.toArray(String[]::new))
                 .workflow(CHAIN, FuseeProgram::chain)
                 .workflow(ORDERS, FuseeProgram::orders)

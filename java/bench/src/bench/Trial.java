@@ -2,6 +2,8 @@ package bench;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -13,8 +15,6 @@ import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Future;
 import java.util.function.BiFunction;
-import tools.jackson.databind.JsonNode;
-import tools.jackson.databind.ObjectMapper;
 
 /**
  * The Java side of a trial of {@code python -m bench.engines.java}.
@@ -90,7 +90,7 @@ final class Trial {
         var lines = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             JsonNode request = JSON.readTree(line);
-            Object answer = methods.get(request.get(0).asString()).answer(request);
+            Object answer = methods.get(request.get(0).asText()).answer(request);
             ANSWERS.println(JSON.writeValueAsString(answer));
         }
     }
