@@ -37,6 +37,12 @@
       <artifactId>fusee</artifactId>
       <version>${project.version}</version>
     </dependency>
+    <!-- This is the version of Boot 4. A later one needs a newer jackson-annotations than Boot 3.5 and 4 select. -->
+    <dependency>
+      <groupId>tools.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>3.1.9</version>
+    </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter</artifactId>

@@ -33,8 +33,8 @@ SLOW = in_order(
     WITH_HOST,
     make("docs-java"),
     f"{_MAVEN} test -DexcludedGroups=none",
-    f"{_MAVEN} surefire:test -Djackson.version=2.19.4"
-    " -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'",
+    f"{_MAVEN} surefire:test -Djackson.version=3.1.9 -Djackson2.version=2.21.4"
+    " -Dtest='Codec*,Tasks*,Mistakes*,Values*,Exceptions*,Client*'",
     f"{SERIAL_PYTEST} tests/bench/java_checks.py",
 )
 MANUAL = in_order(WITH_HOST, f"{_MAVEN} test -Dtest=ManualTest")
