@@ -46,7 +46,6 @@ _COMMAND_VARIABLES = {
     "FUSEE_TLS_CERT",
     "FUSEE_TLS_KEY",
     "FUSEE_TLS_CA",
-    "FUSEE_UNAVAILABLE_IF",
 }
 _WRAPPING_TABLES = {"fusee": "fusee", "engine": "engine", "tool": "tool.fusee"}
 """By their first key, the headers that people put above the settings out of habit."""

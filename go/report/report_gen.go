@@ -440,15 +440,29 @@ type ChildInfo struct {
 // FailureInfo: A recorded error. Its Str is a traceback like Python's, without Fusee's own
 // frames.
 type FailureInfo struct {
-	Type        string        `json:"type"`
-	Message     string        `json:"message"`
-	Module      string        `json:"module"`
-	Frames      []FrameInfo   `json:"frames"`
-	Notes       []string      `json:"notes"`
-	Cause       *FailureInfo  `json:"cause"`
-	Context     *FailureInfo  `json:"context"`
-	Members     []FailureInfo `json:"members"`
-	IsShortened bool          `json:"is_shortened"`
+	Type string `json:"type"`
+
+	Message string `json:"message"`
+
+	Module string `json:"module"`
+
+	Frames []FrameInfo `json:"frames"`
+
+	Notes []string `json:"notes"`
+
+	Cause *FailureInfo `json:"cause"`
+
+	Context *FailureInfo `json:"context"`
+
+	Members []FailureInfo `json:"members"`
+
+	IsShortened bool `json:"is_shortened"`
+
+	// The stack of an SDK's error. Only a result and an error's cause have this field.
+	Stack string `json:"stack"`
+
+	// The data of an SDK's error. Only a result and an error's cause have this field.
+	Data any `json:"data"`
 }
 
 // FailedAttempt: An attempt of a step that failed at At. The next one, if any, was due at

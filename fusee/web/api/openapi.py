@@ -77,6 +77,7 @@ def _paths_and_schemas() -> tuple[Schema, Schema]:
     paths: Schema = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
+    _join_error_schemas(schemas)
     return paths, schemas
 
 
@@ -130,3 +131,15 @@ def _parameters(route: ApiRoute) -> list[Schema]:
     if route.response is None:
         parameters.append(_LAST_EVENT_PARAMETER)
     return [*parameters, _KEY_PARAMETER] if route.takes_key else parameters
+
+
+def _join_error_schemas(schemas: Schema) -> None:
+    """Describe a `RaisedError` as a `FailureInfo`, so that a client has one class for errors."""
+    raised = schemas.pop("RaisedError")["properties"]
+    for name in ("stack", "data"):
+        text = f"The {name} of an SDK's error. Only a result and an error's cause have this field."
+        schemas["FailureInfo"]["properties"][name] = {"description": text} | {
+            key: value for key, value in raised[name].items() if key != "default"
+        }
+    for holder, name in (("ErrorResponse", "cause"), ("ResultResponse", "failure")):
+        schemas[holder]["properties"][name]["anyOf"][0] = {"$ref": COMPONENTS + "FailureInfo"}

@@ -405,6 +405,12 @@ pub struct FailureInfo {
     pub context: Option<Box<FailureInfo>>,
     pub members: Vec<FailureInfo>,
     pub is_shortened: bool,
+    /// The stack of an SDK's error. Only a result and an error's cause have this field.
+    #[serde(default)]
+    pub stack: Option<String>,
+    /// The data of an SDK's error. Only a result and an error's cause have this field.
+    #[serde(default)]
+    pub data: serde_json::Value,
 }
 
 /// An attempt of a step that failed at `at`. The next one, if any, was due at `retry_at`.

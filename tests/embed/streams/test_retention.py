@@ -3,6 +3,7 @@
 import pytest
 
 from fusee import RunNotFound
+from fusee.api.requests import Request
 from fusee.engine.streams.ends import end_before
 from fusee.record.items import FIRST_RUN_START, offset_of
 from fusee.testing import Simulator
@@ -19,7 +20,6 @@ from tests.embed.streams.reading import (
     values,
 )
 from tests.support.aio import in_loop
-from tests.support.run_levels import started_at
 
 
 @pytest.mark.parametrize(("order", "stream"), [("say link", tokens), ("url link", url)], ids=str)
@@ -111,12 +111,14 @@ def test_a_reader_passes_over_an_expired_reset_unless_that_has_marked_its_stream
 
 
 @in_loop
-async def test_a_run_that_has_continued_below_level_6_may_have_written_any_stream():
+async def test_a_run_that_has_continued_below_level_6_may_have_written_any_stream(monkeypatch):
+    monkeypatch.setattr(Request, "check_level", lambda *_: None)  # As the release of level 5.
     async with (group := Group()).joined(speaker) as one:
+        one.format_level = 5
         group.elect(one)
-        with started_at(5):
-            run = await spoken(one.engine, "say unrecorded", "url one")
+        run = await spoken(one.engine, "say unrecorded", "continue", "url one")
         await run.latest(url)
+        one.format_level = 8
 
         await tell(run, "continue", "continue", "end")
         await run.result()

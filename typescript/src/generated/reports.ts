@@ -368,6 +368,10 @@ export interface FailureInfo {
   context: FailureInfo | null;
   members: FailureInfo[];
   isShortened: boolean;
+  /** The stack of an SDK's error. Only a result and an error's cause have this field. */
+  stack?: string | null;
+  /** The data of an SDK's error. Only a result and an error's cause have this field. */
+  data?: unknown;
 }
 
 /** An attempt of a step that failed at `at`. The next one, if any, was due at `retry_at`. */

@@ -5,7 +5,11 @@ package fusee.report;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
-/** A recorded exception. Its {@code str} is a traceback like Python's, without Fusee's own frames. */
+/**
+ * A recorded exception. Its {@code str} is a traceback like Python's, without Fusee's own frames.
+ * @param stack The stack of an SDK's error. Only a result and an error's cause have this field.
+ * @param data The data of an SDK's error. Only a result and an error's cause have this field.
+ */
 public record FailureInfo(
         @JsonProperty("type") String type,
         @JsonProperty("message") String message,
@@ -15,4 +19,6 @@ public record FailureInfo(
         @JsonProperty("cause") FailureInfo cause,
         @JsonProperty("context") FailureInfo context,
         @JsonProperty("members") List<FailureInfo> members,
-        @JsonProperty("is_shortened") boolean isShortened) {}
+        @JsonProperty("is_shortened") boolean isShortened,
+        @JsonProperty("stack") String stack,
+        @JsonProperty("data") Object data) {}
