@@ -135,6 +135,7 @@ nav:
       - docs/run/erasing.md
       - Upgrading:
           - docs/run/upgrading.md
+          - docs/run/upgrading/open-runs.md
           - docs/run/upgrading/0.7.md
           - docs/run/upgrading/0.6.md
           - docs/run/upgrading/0.5.md

@@ -246,14 +246,6 @@ ENTRIES = (
         languages=("Python", "Go", "Java", "Rust"),
     ),
     Diagnostic(
-        "old-patch-branch",
-        "The group's format level cannot record a patch, so a new run takes the old branch.",
-        "Finalize the upgrade.",
-        stops="run",
-        per="run",
-        languages=PYTHON,
-    ),
-    Diagnostic(
         "old-clock",
         "A run read the time before an operator corrected it, and keeps its wrong clock.",
         "Continue it as a new run, or end it and start it again.",
