@@ -69,7 +69,7 @@ class ModesTest extends Scripts {
                 .directory(folder)
                 .setting("cluster", Map.of("me", "a", "replicas", Map.of("a", address)))
                 .open()) {
-            fusee("cluster", "init", "--seed", address, "--format-level", 5);
+            fusee("cluster", "init", "--seed", address, "--format-level", 8);
             var price = new BigDecimal("1.234567890123456789010");
             var run = start(engine, ctx -> {
                 String text = ctx.step("a", (BigDecimal given) -> given.negate(), price) + " " + ctx.waitFor(POKE);
@@ -83,6 +83,11 @@ class ModesTest extends Scripts {
             assertEquals("-" + price + " 1b7", run.result());
             long ordinal = run.reset(ResetOptions.to(4).withRepeatEffects(true)).ordinal();
             assertEquals(run.result(), run.withOrdinal(ordinal).result());
+            record Row(Object id) {}
+            assertEquals(
+                    "Row[id=5]",
+                    heldText(start(engine, ctx -> ctx.step("lossy", () -> new Row(5L)))),
+                    "only a run of level 9 is held for this value");
         }
     }
 }

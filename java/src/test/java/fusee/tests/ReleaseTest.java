@@ -30,6 +30,8 @@ import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
 import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.ValueSource;
+import tools.jackson.databind.PropertyNamingStrategies;
+import tools.jackson.databind.annotation.JsonNaming;
 
 /** This SDK continues the runs of each release, which comes from git. */
 @Tag("slow")
@@ -60,6 +62,10 @@ class ReleaseTest extends Scripts {
 
     record NewerApproval(String by, String channel) {}
 
+    /** The releases ignore this annotation. */
+    @JsonNaming(PropertyNamingStrategies.SnakeCaseStrategy.class)
+    record Order(String couponCode) {}
+
     /** It runs on the release's classes, so it uses only what they have. */
     public static final class Program {
         private Program() {}
@@ -81,6 +87,10 @@ class ReleaseTest extends Scripts {
                     results.add(passValues(ctx, "before"));
                     ctx.waitFor(Signal.of("upgraded"));
                     results.add(passValues(ctx, "after"));
+                }
+                case "named" -> {
+                    Order order = ctx.step("load", () -> new Order("SPRING"));
+                    results.add(ctx.step("use", Order::couponCode, order));
                 }
                 default -> {}
             }
@@ -134,6 +144,8 @@ class ReleaseTest extends Scripts {
             try (Engine engine = builder(Path.of(args[0])).open()) {
                 Run<String> open = engine.start(KEPT, "released-captures", "captures");
                 eventually(() -> open.journal().size() == 3);
+                Run<String> named = engine.start(KEPT, "released-named", "named");
+                eventually(() -> named.journal().size() == 3);
                 Run<String> held = engine.start(KEPT, "released-held", "held");
                 if (args[1].equals(FIRST)) {
                     contains(open.journal().get(0), "captured");
@@ -188,6 +200,8 @@ class ReleaseTest extends Scripts {
         output(0, program);
         try (Engine engine = Program.builder(data).open()) {
             assertEquals("[tea, cup] bob", approve(engine.get(KEPT, "released-captures")));
+            assertEquals("[SPRING] bob", approve(engine.get(KEPT, "released-named")));
+            assertEquals(List.of(), logOf(engine.get("released-named")));
             Run<String> held = engine.get(KEPT, "released-held");
             assertEquals("[2, 1] bob", approve(commit.equals(FIRST) ? held.retry() : held));
             checkTheStaleSignal(engine.get(KEPT, "released-stale"));
