@@ -1,6 +1,7 @@
 package fusee_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -138,4 +139,36 @@ func TestALocationThatCannotBeStoredHoldsTheRun(t *testing.T) {
 	contains(t, heldText(t, start(t, open(t, newConfig()), func(ctx *fusee.Context, _ int) (string, error) {
 		return "", errorOf(fusee.Step(ctx, "echo", echo, map[time.Time]int{morning: 1}))
 	})), "a map's key", "lossy-value")
+}
+
+func TestAStepWorkersResultItemsAndHeartbeatsKeepTheirLocations(t *testing.T) {
+	t.Parallel()
+	config, address, given := newConfig(), freeAddress(), newItinerary()
+	config.Settings = map[string]any{"api": address}
+	engine, step, ended := open(t, config), fusee.RemoteStep[none, itinerary]{Pool: "plans", Name: "plan"}, make(chan error)
+	plan := step.Define(func(ctx context.Context, _ none) (itinerary, error) {
+		if last, err := fusee.LastHeartbeat(ctx, itinerary{}); last.Stops != nil || err != nil {
+			return last, cmp.Or(err, Diary.WriteFromStep(ctx, last))
+		}
+		return itinerary{}, cmp.Or(fusee.Heartbeat(ctx, given), errSoldOut)
+	})
+	go func() {
+		steps := []fusee.StepDefinition{plan}
+		ended <- fusee.Work(t.Context(), fusee.WorkerConfig{URLs: []string{"http://" + address}, Steps: steps, Logger: config.Logger})
+	}()
+	t.Cleanup(func() { ok(t, <-ended) })
+
+	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+		planned, err := step.Call(ctx, none{}, fusee.StepOptions{Retry: &fusee.Retry{Attempts: 2, Initial: time.Millisecond}})
+		return fmt.Sprint(planned), err
+	})
+
+	returns(t, run, given.String())
+	var written []string
+	for entry, err := range Diary.Read(t.Context(), run, 0) {
+		if !must(entry, err).IsRestart {
+			written = append(written, entry.Value.String())
+		}
+	}
+	equal(t, written, []string{given.String()})
 }
