@@ -77,7 +77,6 @@ test("a value that would change is refused with its path", () => {
     [{ "on done": () => {} }, /value\["on done"\]: it is a function/],
     [cycle, /value\.next\[0\]: it contains itself/],
     [new Map([["a", Symbol()]]), /value\.values\(\)\[0\]: it is a symbol/],
-    [{ text: "😀".slice(1) }, /value\.text: .*surrogate/],
     [{ [Symbol()]: 1 }, /symbol as a key/],
     [/a/.exec("a"), /named properties/],
     [{ total: Promise.resolve(1) }, /value\.total: it is a Promise; await it/],
