@@ -2,7 +2,6 @@ package libraries;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import tools.jackson.core.type.TypeReference;
 import fusee.DiagnosticAction;
 import fusee.Engine;
 import fusee.Step;
@@ -25,6 +24,7 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import tools.jackson.core.type.TypeReference;
 
 class RowsTest {
     @AutoClose

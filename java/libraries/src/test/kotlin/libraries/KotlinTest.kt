@@ -2,8 +2,6 @@ package libraries
 
 import com.fasterxml.jackson.annotation.JsonProperty
 import com.fasterxml.jackson.annotation.JsonTypeInfo
-import tools.jackson.module.kotlin.jacksonTypeRef
-import tools.jackson.module.kotlin.kotlinModule
 import fusee.Context
 import fusee.Engine
 import fusee.Step
@@ -14,6 +12,8 @@ import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.assertThrows
+import tools.jackson.module.kotlin.jacksonTypeRef
+import tools.jackson.module.kotlin.kotlinModule
 
 data class Line(
     val item: String,

@@ -4,8 +4,6 @@ import static manual.Messages.APPROVED;
 import static manual.Messages.EXPENSE;
 import static manual.Timers.TRIAL;
 
-import tools.jackson.core.type.TypeReference;
-
 import fusee.Child;
 import fusee.ChildOptions;
 import fusee.ClosePolicy;
@@ -13,6 +11,8 @@ import fusee.Context;
 import fusee.OnCancel;
 import fusee.Workflow;
 import fusee.errors.WorkflowFailedException;
+
+import tools.jackson.core.type.TypeReference;
 
 import java.util.ArrayList;
 import java.util.List;

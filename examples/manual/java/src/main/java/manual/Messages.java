@@ -1,7 +1,5 @@
 package manual;
 
-import tools.jackson.core.type.TypeReference;
-
 import fusee.Client;
 import fusee.Completion;
 import fusee.CompletionOptions;
@@ -14,6 +12,8 @@ import fusee.StartOptions;
 import fusee.Update;
 import fusee.Workflow;
 import fusee.errors.UpdateRejectedException;
+
+import tools.jackson.core.type.TypeReference;
 
 import java.time.Duration;
 import java.util.ArrayList;

@@ -1,7 +1,5 @@
 package manual;
 
-import tools.jackson.core.type.TypeReference;
-
 import fusee.Context;
 import fusee.NonRetryable;
 import fusee.Retry;
@@ -10,6 +8,8 @@ import fusee.StepOptions;
 import fusee.Task;
 import fusee.Workflow;
 import fusee.errors.RetriesExhaustedException;
+
+import tools.jackson.core.type.TypeReference;
 
 import java.io.IOException;
 import java.time.Duration;
