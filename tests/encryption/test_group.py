@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import threading
 
 import pytest
 
-from fusee import Context, KeyMissing, UpgradeRequired, workflow
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee import Context, KeyMissing, workflow
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.io.encryption.key_ids import id_of_key
-from fusee.io.wal.bootstrap import BootstrapPoint, new_member
-from fusee.log.superblock import Member
-from tests.embed.group.test_format_levels import ask_to_raise, engine_levels
 from tests.encryption.canaries import (
     KEY,
     OTHER_KEY,
@@ -26,8 +21,7 @@ from tests.encryption.canaries import (
 )
 from tests.encryption.groups import keyed_replicas
 from tests.support.aio import in_loop, until
-from tests.support.fakes.replica_statuses import GROUP
-from tests.support.groups.clusters import NAMES, free_addresses, make_directory
+from tests.support.groups.clusters import NAMES
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -100,29 +94,6 @@ async def test_a_replica_without_the_key_exposes_nothing_as_backup_or_as_primary
         await group.lead("b")
         await keyed.get(wait, "run").signal(go, "+")
         assert await keyed.get(wait, "run").result() == canary("input") + "+"
-
-    assert leaked(group, tmp_path) == set()
-
-
-@in_loop
-async def test_a_group_of_an_older_level_refuses_new_data_until_it_is_upgraded(tmp_path):
-    addresses = free_addresses()
-    members = tuple(
-        Member(n, name, addresses[name], os.urandom(16)) for n, name in enumerate(NAMES)
-    )
-    point = BootstrapPoint(GROUP, format_level=4 - 1)
-    for member in members:
-        make_directory(tmp_path / member.name, new_member(point, members, member.slot))
-
-    async with keyed_replicas(tmp_path, [echo], [KEY], addresses) as group:
-        await group.primary()
-        for engine in group.engines.values():
-            with pytest.raises(UpgradeRequired, match="payload encryption"):
-                await engine.start(echo, "refused", canary("early"))
-        while engine_levels(group) != {NEWEST_LEVEL}:
-            await ask_to_raise(group, NEWEST_LEVEL)
-        await until(lambda: all(e.runtime.core.table.is_encrypted for e in group.engines.values()))
-        await call_everywhere(group, "late", canary("late"))
 
     assert leaked(group, tmp_path) == set()
 

@@ -6,20 +6,26 @@ children, and the run that continues it, start at the group's level, as they do 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
+from fusee.base.run_rules import RULES
 from fusee.engine.commands import start, with_start
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 
+WITHOUT_RULE = "TEST_WITHOUT_RULE"
+"""Tells a child process which rule `tests.compat.without_rules` has removed."""
 _start = start.start
 
 
 def install(level: int) -> None:
     """Lower the level in the first record of each run that a client starts."""
+    if rule := os.environ.get(WITHOUT_RULE):
+        force_setattr(RULES[level], rule, True)
 
     def start_at_level(core, workflow_id, started, *args, **kwargs):
         if started.parent is None:

@@ -12,7 +12,7 @@ from fusee.admin.status.poll import ask
 from fusee.admin.status.view_history import changes_of
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.admin_messages import GetViewHistory, RaiseLevel, Replaced
-from tests.embed.group.test_format_levels import group_at_level_1
+from tests.embed.group.test_format_levels import group_of_the_previous_level
 from tests.support.aio import in_loop, until
 from tests.support.fakes.replica_statuses import GROUP
 
@@ -35,7 +35,7 @@ class Site:
             await ctx.step(export)
 
         self.job = job
-        self.group = group_at_level_1(directory, names, [job])
+        self.group = group_of_the_previous_level(directory, names, [job])
 
     async def begin(self) -> None:
         self.primary = await self.group.primary()

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import os
-from datetime import datetime
 from functools import partial
-from http import HTTPStatus
 from pathlib import Path
-from zoneinfo import ZoneInfo
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
-from fusee import Context, EncodeError, Engine, Signal, workflow
+from fusee import Context, EncodeError, Engine, workflow
 from fusee.admin.plans.init import InitRefused, plan_init
 from fusee.admin.status.poll import ask
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, level_needed
+from fusee.base.format_levels import NEWEST_LEVEL, OLDEST_LEVEL, level_needed
 from fusee.io.disk.new_directory import create_directory
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.clone import write_log
@@ -28,7 +26,6 @@ from tests.offline.test_clone import copy
 from tests.support.aio import in_loop, until
 from tests.support.fakes.replica_statuses import GROUP, blank, heard, standing, table
 from tests.support.groups.clusters import Replicas, free_addresses, make_directory
-from tests.support.payload_models import Job
 
 
 @workflow
@@ -36,53 +33,14 @@ async def echo(ctx: Context, text: str) -> str:
     return text
 
 
-ZONED = datetime(2027, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
-moment = Signal[datetime]("moment")
-
-
-class Late(Exception):
-    def __init__(self) -> None:
-        super().__init__("late")
-        self.status = HTTPStatus.GONE
-
-
-async def zoned(padding: str) -> datetime:
-    return ZONED
-
-
-async def late() -> None:
-    raise Late
-
-
 @workflow
-async def level_3_features(ctx: Context, given: datetime) -> dict[str, bool]:
-    """Return which of the values that only level 3 stores have come through."""
-    signalled = await ctx.wait_for(moment)
-    await ctx.step(zoned, "x" * 5_000)
-    returned = await ctx.step(zoned, "x" * 5_001)
-    times = {"input": given, "signal": signalled, "result": returned}
-    kept = {name: isinstance(at.tzinfo, ZoneInfo) for name, at in times.items()}
-    try:
-        await ctx.step(late)
-    except Late as error:
-        kept["failure"] = error.status is HTTPStatus.GONE
-    return kept
+async def is_frozen(ctx: Context, given: Any) -> list[bool]:
+    """Return whether two values have come through as only level 9 stores them."""
+    return [type(one) is frozendict for one in (given, await ctx.wait_for("more"))]
 
 
-async def features_of(run) -> set[str]:
-    await run.signal(moment, ZONED)
-    kept = await run.result()
-    kept["delta"] = any(entry.input_base for entry in await run.journal(full_inputs=False))
-    return {name for name, is_kept in kept.items() if is_kept}
-
-
-@workflow
-async def target_of(ctx: Context, job: Job) -> str:
-    return job.target
-
-
-def group_at_level_1(
-    directory: Path, names: str, workflows=(echo, level_3_features, target_of)
+def group_of_the_previous_level(
+    directory: Path, names: str, workflows=(echo, is_frozen)
 ) -> Replicas:
     addresses = {name: address for name, address in free_addresses().items() if name in names}
     members = tuple(
@@ -113,16 +71,14 @@ async def ask_to_raise(group: Replicas, level: int) -> object:
 @pytest.mark.parametrize("names", ["a", "abc"])
 @in_loop
 async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, names):
-    group = group_at_level_1(tmp_path, names)
+    group = group_of_the_previous_level(tmp_path, names)
     try:
         await asyncio.gather(*(group.open(name) for name in names))
         assert await group.engines["a"].run(echo, "before", "1") == "1"
-        lossy = Job(target="prod", dry_run=True)  # Only level 3 refuses the excluded field.
-        assert await group.engines["a"].run(target_of, "lossy", lossy) == "prod"
         too_new = await ask_to_raise(group, NEWEST_LEVEL + 1)
         assert isinstance(too_new, RequestRefusal)
         assert f"reads only format level {NEWEST_LEVEL}" in too_new.text
-        assert engine_levels(group) == {INITIAL_LEVEL}
+        assert engine_levels(group) == {OLDEST_LEVEL}
 
         # The third replica may not have connected yet.
         await until(
@@ -132,8 +88,6 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
         )
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
         assert await group.engines["a"].run(echo, "after", "2") == "2"
-        with pytest.raises(EncodeError, match="dry_run"):
-            await group.engines["a"].start(target_of, "refused", lossy)
 
         await group.close("a")
         await group.open("a")
@@ -146,13 +100,13 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
 @pytest.mark.real
 @in_loop
 async def test_only_runs_that_start_after_the_raise_write_the_new_encodings(tmp_path):
-    group = group_at_level_1(tmp_path, "abc")
+    group = group_of_the_previous_level(tmp_path, "abc")
     try:
         await asyncio.gather(*(group.open(name) for name in "abc"))
-        for name, engine in group.engines.items():
-            assert await features_of(await engine.start(level_3_features, name, ZONED)) == set()
         engine = group.engines["a"]
-        older = await engine.start(level_3_features, "older", ZONED)
+        with pytest.raises(EncodeError, match="frozendict"):
+            await engine.start(is_frozen, "refused", frozendict(a=1))
+        older = await engine.start(is_frozen, "older", {})
 
         await until(
             lambda: ask_to_raise(group, NEWEST_LEVEL),
@@ -160,10 +114,12 @@ async def test_only_runs_that_start_after_the_raise_write_the_new_encodings(tmp_
             every_s=0.01,
         )
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
-        newer = await engine.start(level_3_features, "newer", ZONED)
+        newer = await engine.start(is_frozen, "newer", frozendict(a=1))
+        for run in (older, newer):
+            await run.signal("more", frozendict(a=1))
 
-        assert await features_of(older) == {"signal"}  # Its sender follows the group's level.
-        assert await features_of(newer) == {"input", "signal", "result", "failure", "delta"}
+        assert await older.result() == [False, True]  # Its sender follows the group's level.
+        assert await newer.result() == [True, True]
     finally:
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))
 
@@ -171,7 +127,7 @@ async def test_only_runs_that_start_after_the_raise_write_the_new_encodings(tmp_
 @pytest.mark.real
 @in_loop
 async def test_the_primary_raises_no_level_while_a_member_is_away(tmp_path):
-    group = group_at_level_1(tmp_path, "abc")
+    group = group_of_the_previous_level(tmp_path, "abc")
     try:
         await asyncio.gather(group.open("a"), group.open("b"))
 
@@ -180,7 +136,7 @@ async def test_the_primary_raises_no_level_while_a_member_is_away(tmp_path):
         assert answer == RequestRefusal(
             RequestRefusalReason.LEVEL_NOT_READ, "c is not connected to the primary"
         )
-        assert engine_levels(group) == {INITIAL_LEVEL}
+        assert engine_levels(group) == {OLDEST_LEVEL}
     finally:
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))
 

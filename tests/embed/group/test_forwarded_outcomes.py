@@ -14,7 +14,6 @@ import pytest
 import fusee
 from fusee import Context, Engine, Retry, current_step
 from fusee.base.errors import RetriesExhausted
-from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
 from fusee.engine.residency.stall_reports import StalledReign
 from fusee.wire.calls import StepAttempt, StepOutcome
@@ -26,23 +25,6 @@ from tests.support.aio import in_loop, until
 
 def outcome(position: int, payload: bytes = b"") -> StepOutcome:
     return StepOutcome(StepAttempt("unknown", 1, position, 1, bytes(16)), False, payload)
-
-
-def test_nothing_is_sent_before_the_group_has_the_format_level(caplog):
-    async def scene(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
-        one.format_level = INITIAL_LEVEL
-        jobs.elect(two)
-        await jobs.call(2)
-        jobs.calls[0].give("first")
-        await jobs.ended(one)
-        await jobs.group.settle()
-
-        assert one.line.sent == 0
-        jobs.expect_pending()
-
-    Jobs(RoleHarness()).scene(scene)
-
-    assert caplog.text.count("fusee cluster upgrade --finalize") == 1
 
 
 def test_an_outcome_is_sent_again_when_the_successor_does_not_commit_it():

@@ -117,18 +117,3 @@ def test_a_program_that_runs_for_a_minute_each_day_deletes_its_old_runs():
         assert [await exists(sim, f"day-{day}") for day in range(3)] == [False, True, True]
 
     simulated(scenario)
-
-
-def test_below_format_level_6_no_mark_is_written_during_the_pause():
-    async def scenario(sim):
-        await pay(sim)
-        sim.world.process.engine.runtime.backend.node.format_level = 5
-        sim.world.wall_offset_us = 6 * HOUR_US
-        await pay(sim, "meanwhile")
-
-        await sim.advance("55m")
-        assert await exists(sim, "a")
-        await sim.advance("5m")
-        assert not await exists(sim, "a")
-
-    simulated(scenario)
