@@ -246,7 +246,7 @@ impl Session {
     }
 
     pub fn is_simulated(&self) -> bool {
-        self.setup.features.contains(&"simulation")
+        self.setup.open.get("simulation").is_some()
     }
 
     /// Reports whether each version of a workflow takes the input of a start. The host then need not ask.
