@@ -17,8 +17,8 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from packaging.tags import platform_tags
 
-SOURCE = "fusee/record/codec/_native.c"
-MODULE = "fusee/record/codec/_native.abi3.so"
+SOURCE = "fusee/values/codec/_native.c"
+MODULE = "fusee/values/codec/_native.abi3.so"
 ABI = "cp315-abi3"
 
 

@@ -16,13 +16,13 @@ from msgspec.json import decode, encode
 
 from conformance.scenario import ROOT, Json
 from fusee.record import kinds
-from fusee.record.failure.report import FailureReader
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
+from fusee.values.failure.report import FailureReader
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from fusee.record.failure.recorded import FailureInfo
+    from fusee.values.failure.recorded import FailureInfo
 
 _OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter, kinds.BuildChanged)
 _OF_THE_LANGUAGE = (kinds.ErrorSeen, kinds.MapLimited)

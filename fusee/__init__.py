@@ -95,10 +95,6 @@ if TYPE_CHECKING:
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
     from fusee.engine.reports.list_types import BulkResult, QueueInfo
     from fusee.engine.steps.permits import LimitInfo
-    from fusee.record.codec.payload import register_type
-    from fusee.record.failure.encode import is_error
-    from fusee.record.failure.old_names import alias_error
-    from fusee.record.failure.snapshot import Snapshot
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import (
         BackupConfig,
@@ -126,6 +122,10 @@ if TYPE_CHECKING:
     from fusee.sdk.step import remote_step, step
     from fusee.sdk.streams import Stream
     from fusee.sdk.workflow import Workflow, workflow
+    from fusee.values.codec.payload import register_type
+    from fusee.values.failure.encode import is_error
+    from fusee.values.failure.old_names import alias_error
+    from fusee.values.failure.snapshot import Snapshot
 
 __all__ = [
     "AcknowledgedDataLost",
@@ -280,10 +280,10 @@ _HOMES = {
         "QueueInfo",
         "BulkResult",
     ),
-    "fusee.record.failure.encode": ("is_error",),
-    "fusee.record.failure.old_names": ("alias_error",),
-    "fusee.record.codec.payload": ("register_type",),
-    "fusee.record.failure.snapshot": ("Snapshot",),
+    "fusee.values.failure.encode": ("is_error",),
+    "fusee.values.failure.old_names": ("alias_error",),
+    "fusee.values.codec.payload": ("register_type",),
+    "fusee.values.failure.snapshot": ("Snapshot",),
     "fusee.runtime.config": (
         "BackupConfig",
         "ClusterConfig",
@@ -356,7 +356,7 @@ def _apply_native_switch() -> None:
     import sys
 
     if os.environ.get("FUSEE_NATIVE", "").strip().lower() in ("0", "false", "no", "off"):
-        sys.modules["fusee.record.codec._native"] = None  # type: ignore[assignment]
+        sys.modules["fusee.values.codec._native"] = None  # type: ignore[assignment]
 
 
 _apply_native_switch()

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import PurePath
 from typing import TYPE_CHECKING
 
-from fusee.record.failure import encode
+from fusee.values.failure import encode
 
 if TYPE_CHECKING:
     from collections.abc import Generator

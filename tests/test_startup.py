@@ -43,7 +43,7 @@ async def main():
         if sys.argv[2:]:
             exec(sys.argv[2])  # A deploy.
             from fusee.api.requests import CodeTypesRequest, JournalPageRequest, ShowRequest
-            from fusee.record.codec import model_snapshots  # As the first pydantic value does.
+            from fusee.values.codec import model_snapshots  # As the first pydantic value does.
             from fusee.runtime.admin_target import OwnerTarget
 
             assert [row.id async for row in engine.runs("id = 'first'")] == ["first"]
@@ -172,8 +172,8 @@ NOT_FOR_A_LIST = (
     "fusee.io.encryption",
     "fusee.loop",
     "fusee.node",
-    "fusee.record.failure.decode",
-    "fusee.record.failure.encode",
+    "fusee.values.failure.decode",
+    "fusee.values.failure.encode",
     "fusee.runtime.lifecycle",
     "fusee.vr",
 )

@@ -15,7 +15,7 @@ _SIMULATED = f"sim tests/sim {_DURABILITY} " + below(
     "fusee", "api archive client engine journal replay runtime server testing worker"
 )
 _SIMULATOR = "fusee sim"
-_INTERPRETER = "fusee/loop fusee/record fusee/sdk tests/loop tests/record"
+_INTERPRETER = "fusee/loop fusee/values fusee/sdk tests/loop tests/values"
 _LOOPS = f"{_INTERPRETER} fusee/embed fusee/executor fusee/io fusee/runtime"
 _HOSTED = "conformance fusee/host fusee/step_worker fusee/web/api protocol"
 _PUBLIC = "tests/support/release.py tests/compat/targets.mk .ci/ci/commands/sdks.py"
@@ -223,7 +223,7 @@ _ENGINE = (
         "simulator",
         4.2,
         simulator.SLOW,
-        f"{_SIMULATED} fusee/lint fusee/record fusee/search {PURE_TESTS}",
+        f"{_SIMULATED} fusee/lint fusee/record fusee/values fusee/search {PURE_TESTS}",
         f"{_PAGES} examples tla tests/test_*.py",
         "java",
     ),
@@ -406,7 +406,7 @@ _PLATFORMS = (
         "native",
         2.0,
         f".ci/native {PYTHON} ${{NATIVE_MINUTES:-0.3}}",
-        "fusee/record/codec tests/record bundle/native.py .ci/native",
+        "fusee/values/codec tests/values bundle/native.py .ci/native",
         "fusee pyproject.toml",
         "cc .venv-oldest-pydantic",
     ),

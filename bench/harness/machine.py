@@ -13,7 +13,7 @@ from typing import Any
 from bench.harness.raw import RawWrites
 from bench.harness.stats import p50, p99, us
 from fusee.io.disk.mounts import find_disk, find_mount
-from fusee.record.codec import native
+from fusee.values.codec import native
 
 IN_MEMORY = ("tmpfs", "ramfs", "devtmpfs")
 FOREIGN_MAX = 0.15

@@ -33,7 +33,7 @@ from fusee.base.errors import (
     UpgradeRequired,
     WorkflowFinished,
 )
-from fusee.record.failure.recorded import text_of
+from fusee.values.failure.recorded import text_of
 
 # The first match wins, so subclasses come before their base classes.
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (

@@ -8,8 +8,8 @@ import msgspec
 
 from fusee.base.errors import CompletionFailed, EncodeError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.record.codec.payload import codec_for, too_large
-from fusee.record.failure.encode import encode_failure
+from fusee.values.codec.payload import codec_for, too_large
+from fusee.values.failure.encode import encode_failure
 
 _VALUE = "the value of a completion"
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.api.plain_values import without_tags
-from fusee.record.codec.exact import parse_with_digits
-from fusee.record.codec.json_schema import SchemaBuilder
-from fusee.record.codec.schema_definitions import DEFINITIONS
+from fusee.values.codec.exact import parse_with_digits
+from fusee.values.codec.json_schema import SchemaBuilder
+from fusee.values.codec.schema_definitions import DEFINITIONS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from fusee.record.codec.plan import Plan
-    from fusee.record.codec.schema_definitions import Schema
+    from fusee.values.codec.plan import Plan
+    from fusee.values.codec.schema_definitions import Schema
 
 _ANY: Schema = {}
 

@@ -10,8 +10,8 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
-from fusee.record.codec.exact import KEY, parse_with_digits
-from fusee.record.codec.js_tags import for_python
+from fusee.values.codec.exact import KEY, parse_with_digits
+from fusee.values.codec.js_tags import for_python
 
 if TYPE_CHECKING:
     from collections.abc import Callable

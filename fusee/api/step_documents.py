@@ -13,11 +13,11 @@ from fusee.base.durations import LATEST_US, seconds
 from fusee.base.errors import DecodeError, RetryAfter, StepFailed
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
-from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import VERSION, BadCiphertext, Cipher, decrypt
-from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.exact_fields import keep_fields_of_traceback
-from fusee.record.failure.recorded import TRACEBACK_MARK
+from fusee.values.codec.payload import too_large
+from fusee.values.failure.encode import decode_failure
+from fusee.values.failure.exact_fields import keep_fields_of_traceback
+from fusee.values.failure.recorded import TRACEBACK_MARK
 
 Kind = Literal["call", "details", "items", "outcome"]
 NULL = Raw(b"null")

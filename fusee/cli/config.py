@@ -18,10 +18,10 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of, resolve_cipher
 from fusee.io.net.tls import TlsRefused
-from fusee.record.codec import native
 from fusee.runtime.cluster import certificate_mismatch
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
+from fusee.values.codec import native
 
 if TYPE_CHECKING:
     from fusee.runtime.cluster import Cluster

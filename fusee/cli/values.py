@@ -16,7 +16,7 @@ import msgspec
 from fusee.base.errors import EncodeError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.text import decode_text
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 
 _TOO_DEEP = "its arrays and objects are nested too deeply to be encoded; flatten it"
 _SHOWN_MAX = 500

@@ -14,18 +14,18 @@ from msgspec.structs import replace
 
 from fusee.api.code_types import CallTypes, CodeTypes
 from fusee.base.errors import EncodeError, PayloadError
-from fusee.record.codec.exact import plain_payload
-from fusee.record.codec.json_schema import RESULT_SUFFIX, SchemaBuilder
-from fusee.record.codec.schema_definitions import Definitions
 from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.workflow import Workflow
+from fusee.values.codec.exact import plain_payload
+from fusee.values.codec.json_schema import RESULT_SUFFIX, SchemaBuilder
+from fusee.values.codec.schema_definitions import Definitions
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from fusee.record.codec.plan import Plan
-    from fusee.record.codec.schema_definitions import Schema
     from fusee.sdk.registry import Registry
+    from fusee.values.codec.plan import Plan
+    from fusee.values.codec.schema_definitions import Schema
 
     Message = Signal[Any] | Query[Any, Any] | Update[Any, Any]
 

@@ -26,7 +26,7 @@ from fusee.base.limits import (
     WIRE_FRAME_BYTES_MAX,
 )
 from fusee.client.waiters import fail_in_batches
-from fusee.record.failure.encode import decode_failure
+from fusee.values.failure.encode import decode_failure
 from fusee.wire.calls import ErrorReply, NotPrimaryReply
 from fusee.wire.session import CHECKSUM_SIZE
 

@@ -19,7 +19,7 @@ from fusee.base.version import __version__
 from fusee.client.encryption import decrypt_request, encode_message
 from fusee.client.start_check import check_start
 from fusee.engine.encryption.policy import is_confidential
-from fusee.record.failure.encode import encode_failure
+from fusee.values.failure.encode import encode_failure
 from fusee.wire.calls import ErrorReply, ValueReply
 
 if TYPE_CHECKING:

@@ -14,18 +14,18 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.engine.runs.control import timed_out
-from fusee.record.codec.js_tags import JS_MARK
-from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import Status
+from fusee.values.codec.js_tags import JS_MARK
+from fusee.values.failure.encode import decode_failure
+from fusee.values.failure.recorded import summary_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from fusee.engine.core import Core
-    from fusee.record.codec.payload import Codec
     from fusee.record.kinds import Closed
     from fusee.sdk.retry import Duration
+    from fusee.values.codec.payload import Codec
 
 
 UNOBSERVED_S = 1.0

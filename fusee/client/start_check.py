@@ -18,8 +18,8 @@ from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
 from fusee.base.language import is_host
 from fusee.base.names import check_id
 from fusee.base.run_rules import call_at_level
-from fusee.record.codec.js_tags import JS_MARK
 from fusee.sdk.workflow import name_bare_argument
+from fusee.values.codec.js_tags import JS_MARK
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -16,9 +16,9 @@ from fusee.base.errors import PayloadTooLarge, UpdateFailed, WorkflowError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.client.results import outcome_of
 from fusee.engine.runs.update_index import UpdateStage
-from fusee.record.codec.payload import codec_for
-from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import summary_of
+from fusee.values.codec.payload import codec_for
+from fusee.values.failure.encode import decode_failure
+from fusee.values.failure.recorded import summary_of
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller, StartRequest, UpdateRequest

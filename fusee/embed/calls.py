@@ -15,8 +15,8 @@ from fusee.embed.completions import CompletionCalls
 from fusee.embed.limits import Limits
 from fusee.embed.run_handle import Run
 from fusee.embed.run_list import RunList
-from fusee.record.codec.payload import codec_for
 from fusee.sdk.messages import SignalSender, UpdateSender, signal_of, update_of
+from fusee.values.codec.payload import codec_for
 from fusee.wire.calls import StartMessage
 
 if TYPE_CHECKING:

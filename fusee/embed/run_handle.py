@@ -43,9 +43,9 @@ from fusee.sdk.messages import (
 if TYPE_CHECKING:
     from fusee.embed.streams import StreamItem, StreamReader, StreamRestart
     from fusee.engine.reports.describe import JournalEntry, RunInfo
-    from fusee.record.codec.payload import Codec
     from fusee.sdk.retry import Duration
     from fusee.sdk.streams import StreamSource
+    from fusee.values.codec.payload import Codec
 
 R = TypeVar("R")
 T = TypeVar("T")

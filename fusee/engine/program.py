@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 
     from fusee.journal.machine import Machine
     from fusee.journal.texts import CodeAction
-    from fusee.record.codec.signature import CallSignature
     from fusee.record.kinds import OpKind, Outcome, Started, Status
+    from fusee.values.codec.signature import CallSignature
 
 
 class Undecoded:

@@ -405,7 +405,7 @@ class Attempt(ObservedStep):
     def _gets_given(self, given: bytes) -> bool:
         """Return whether today's arguments differ from the recorded ones only in defaults."""
         # A late import (LI-1).
-        from fusee.record.codec.changed_fields import differ_only_in_defaults
+        from fusee.values.codec.changed_fields import differ_only_in_defaults
 
         call, signature = self.task.call, self.spec.signature
         try:

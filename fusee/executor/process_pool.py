@@ -43,8 +43,8 @@ from fusee.io.host import fork
 from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.thread_pool import StepThreads
 from fusee.io.host.wakeup import wake_loop
-from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import repr_of
+from fusee.values.failure.encode import decode_failure
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     import asyncio

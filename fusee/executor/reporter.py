@@ -15,8 +15,8 @@ from fusee.engine.ops.step import fail_attempt, finish_attempt, repeat_attempt
 from fusee.engine.program import OpResult
 from fusee.engine.steps.heartbeats import record_details
 from fusee.executor.unstorable import is_unstorable, mark_unstorable, unstorable_text
-from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Outcome
+from fusee.values.codec.payload import large_payload
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator

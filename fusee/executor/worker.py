@@ -34,9 +34,9 @@ from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import unstorable_text
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
-from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import repr_of
 from fusee.sdk.current import CURRENT, decode_details, encode_details
+from fusee.values.failure.encode import encode_failure
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

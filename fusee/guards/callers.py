@@ -10,8 +10,8 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.main_module import workflow_modules
 from fusee.sdk.activation import Activation
+from fusee.values.main_module import workflow_modules
 
 if TYPE_CHECKING:
     from types import FrameType

@@ -21,7 +21,7 @@ from fusee.guards.arguments import arguments_at
 from fusee.guards.callers import running_activation
 from fusee.guards.findings import check_read
 from fusee.guards.reads import read_of
-from fusee.record.codec.plan import class_of
+from fusee.values.codec.plan import class_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -16,7 +16,7 @@ from types import (
 )
 from typing import Any, Final, Literal, NamedTuple
 
-from fusee.record.codec.plan import class_of
+from fusee.values.codec.plan import class_of
 
 NO_ARGUMENT: Final = sys.monitoring.MISSING
 

@@ -17,7 +17,7 @@ from fusee.host.messages.incoming import AwaitResult, Call, Read, Start
 from fusee.host.messages.outgoing import Chunk, Reply
 from fusee.host.run_calls import await_result, read_entries, start_run
 from fusee.host.zones import ZoneTarget
-from fusee.record.failure.recorded import text_of
+from fusee.values.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api, with_field_names
 from fusee.web.errors import INTERNAL_ERROR, status_of

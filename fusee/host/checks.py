@@ -13,8 +13,8 @@ from fusee.engine.runs.run_state import RunState
 from fusee.engine.turns.passed_over import keeps_old_rule
 from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
-from fusee.record.codec.payload import Codec
 from fusee.sdk.messages import Signal
+from fusee.values.codec.payload import Codec
 
 if TYPE_CHECKING:
     from fusee.host.codecs import RawCodec

@@ -17,16 +17,16 @@ from msgspec import Raw
 from fusee.api.plain_values import TAG_KEYS, without_tags
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.host import zones
-from fusee.record.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
-from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
-from fusee.record.codec.tags import ANY
 from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.streams import Stream
+from fusee.values.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
+from fusee.values.codec.payload import Codec, codec_for, encode_error, too_large
+from fusee.values.codec.tags import ANY
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from fusee.record.codec.plan import JsonSource
+    from fusee.values.codec.plan import JsonSource
 
 NULL = Raw(b"null")
 _NULLS = (b"", b"null")

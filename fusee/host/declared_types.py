@@ -13,15 +13,15 @@ from fusee.api.code_types import CallTypes, CodeTypes
 from fusee.base.limits import WEB_NESTING_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_name
-from fusee.record.codec.parsed_json import is_too_deep
-from fusee.record.codec.schema_definitions import DEFINITIONS
+from fusee.values.codec.parsed_json import is_too_deep
+from fusee.values.codec.schema_definitions import DEFINITIONS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.host.messages.schemas import CallSchemas
-    from fusee.record.codec.schema_definitions import Schema
     from fusee.sdk.registry import Registry
+    from fusee.values.codec.schema_definitions import Schema
 
 LOGGER = logger("fusee")
 _TABLES = {"signal": "signals", "query": "queries", "update": "updates"}

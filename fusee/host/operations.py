@@ -17,11 +17,11 @@ from fusee.host.messages import commands, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.signatures import StepSignature
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes
-from fusee.record.codec.exact import rounded
 from fusee.record.kinds import ChildScheduled
 from fusee.sdk.ops.races import catch_up
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
+from fusee.values.codec.exact import rounded
 
 if TYPE_CHECKING:
     from collections.abc import Callable

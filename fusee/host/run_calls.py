@@ -13,9 +13,9 @@ from fusee.engine.reports.describe import status_word
 from fusee.host.codecs import Codecs
 from fusee.host.messages.outgoing import Page, StreamEntry
 from fusee.host.signatures import OWN_START
-from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import Status
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
+from fusee.values.codec.exact import may_have_tag
 from fusee.web.api.route import GENERATED_KEY_PREFIX
 from fusee.web.api.routes.runs import result_of
 from fusee.web.api.routes.starts import StartResponse

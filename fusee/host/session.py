@@ -48,11 +48,11 @@ from fusee.io.encryption.keys import read_key_file
 from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.environment import Environment
 from fusee.node.node_thread import new_loop
-from fusee.record.failure.recorded import text_of
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY, policy_of
 from fusee.runtime.config_loader import load_config, load_process_config
 from fusee.telemetry.export import exporting
+from fusee.values.failure.recorded import text_of
 from fusee.web import is_installed
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ import msgspec
 from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.values import ABSENT, arguments_of, raw_of
-from fusee.record.codec.members import read_members
-from fusee.record.codec.payload import too_large
-from fusee.record.codec.signature import CallSignature
+from fusee.values.codec.members import read_members
+from fusee.values.codec.payload import too_large
+from fusee.values.codec.signature import CallSignature
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

@@ -16,8 +16,8 @@ from fusee.host.messages.commands import Answer, Fail
 from fusee.host.messages.events import Check
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.values import raw_of
-from fusee.record.failure.recorded import text_of
 from fusee.sdk.op import StepOp
+from fusee.values.failure.recorded import text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping

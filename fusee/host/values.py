@@ -10,17 +10,17 @@ from msgspec import Raw
 from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.host.messages.terms import NO_VALUE, Error, RetryFields
-from fusee.record.failure.exact_fields import (
+from fusee.sdk.limits import Limit, RateLimit
+from fusee.sdk.ops.search import SearchKey
+from fusee.sdk.queues import Queue
+from fusee.sdk.retry import Retry
+from fusee.values.failure.exact_fields import (
     DATA_MARK,
     keep_fields,
     stack_and_data,
     with_exact_fields,
 )
-from fusee.record.failure.recorded import STACK_MARK, text_of
-from fusee.sdk.limits import Limit, RateLimit
-from fusee.sdk.ops.search import SearchKey
-from fusee.sdk.queues import Queue
-from fusee.sdk.retry import Retry
+from fusee.values.failure.recorded import STACK_MARK, text_of
 from fusee.web.api.search_values import Search, changes_of
 
 if TYPE_CHECKING:

@@ -15,10 +15,10 @@ from fusee.host.runs import HostedRun, Runs
 from fusee.host.signatures import WorkflowSignature
 from fusee.host.stored_inputs import StoredInputs
 from fusee.host.values import ABSENT, limit_of, queue_of
-from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
+from fusee.values.codec.signature import CallSignature
 
 if TYPE_CHECKING:
     from fusee.host.attempts import Attempts

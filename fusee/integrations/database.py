@@ -26,11 +26,11 @@ from fusee.integrations.steps import TransactionalCall
 from fusee.io.encryption.keys import cipher_of, load_keys
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.record.codec.signature import signature_of
 from fusee.sdk.messages import signal_of
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import TRANSACTIONAL, step
 from fusee.sdk.workflow import Workflow
+from fusee.values.codec.signature import signature_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -25,15 +25,15 @@ import msgspec
 from fusee.base.checksum import hash128
 from fusee.journal.changed_loops import ChangedLoops
 from fusee.journal.history import build_at
-from fusee.record.codec.changed_fields import differ_only_in_defaults
-from fusee.record.codec.exact import differ_only_in_order
 from fusee.record.kinds import OpKind
+from fusee.values.codec.changed_fields import differ_only_in_defaults
+from fusee.values.codec.exact import differ_only_in_order
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from fusee.journal.history import History
-    from fusee.record.codec.signature import CallSignature
+    from fusee.values.codec.signature import CallSignature
 
 _KINDS: Final[dict[int, OpKind]] = {
     OpKind.STEP: OpKind.STEP,

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from fusee.record.codec.plan import class_of
+from fusee.values.codec.plan import class_of
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator

@@ -16,8 +16,8 @@ from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.language import worded
-from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from fusee.journal.changed_inputs import Move, Recorder

@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import cache
 
 from fusee.base.logging import logger
-from fusee.record.codec import varying_defaults
-from fusee.record.codec.plan import PlanError
+from fusee.values.codec import varying_defaults
+from fusee.values.codec.plan import PlanError
 
 
 @cache

@@ -33,7 +33,7 @@ from fusee.loop.handles import CallbackHandle, TimerHandle
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import OperationFuture, SuspendedFuture, WorkflowFuture, WorkflowTask, task_of
-from fusee.record.failure.recorded import repr_of
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from asyncio import Future

@@ -3,7 +3,7 @@
 A record states a result, never a command to execute, because replicas may run different releases
 (B-5). Records are read for years, so a tag is never reused, fields are only appended, and each
 appended field has a default that means "written before this field existed". Times are microseconds
-of group time since 1970. `record.codec` encodes payloads, and `record.failure` failures.
+of group time since 1970. `values.codec` encodes payloads, and `values.failure` failures.
 
 An operation has up to three records: `Scheduled` (the call), `Completed` (its outcome) and
 `Delivered` (the code received it). If the turn that records the outcome also delivers it, there is

@@ -43,12 +43,12 @@ from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
 from fusee.node.memory_log import memory_node
-from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Stage, Status, is_unchecked
 from fusee.sdk.activation import Activation
 from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.schedules.operations import refusal_of_input
+from fusee.values.failure.recorded import text_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Iterable

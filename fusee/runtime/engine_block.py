@@ -10,7 +10,7 @@ import asyncio
 from typing import Any
 
 from fusee.base.errors import EngineStopped
-from fusee.record.failure.recorded import text_of
+from fusee.values.failure.recorded import text_of
 
 GRACE_S = 1.0
 """How long the body may go on. One that waits for a call gets that call's error first."""

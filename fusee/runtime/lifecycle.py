@@ -38,7 +38,6 @@ from fusee.loop.illegal import refuse
 from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.config import MEMORY, policy_of
 from fusee.runtime.engine_block import EngineBlock
@@ -51,6 +50,7 @@ from fusee.runtime.time_slicer import TimeSlicer
 from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import log_lines
+from fusee.values.failure.recorded import repr_of, text_of
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

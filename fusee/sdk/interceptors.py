@@ -21,8 +21,8 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.logging import logger
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.loop.current_loop import RunningLoop
-from fusee.record.failure.recorded import repr_of
 from fusee.sdk.current import CURRENT
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -15,7 +15,7 @@ from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from fusee.base.names import check_name
 from fusee.base.run_rules import WRITER
-from fusee.record.codec.payload import Codec, codec_for
+from fusee.values.codec.payload import Codec, codec_for
 
 T = TypeVar("T")
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation

@@ -16,14 +16,14 @@ from fusee.engine.steps.step_task import OnCancel
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import OperationFuture, WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.codec.payload import Codec
-from fusee.record.codec.plan import JsonSource
 from fusee.record.kinds import OP_TRAITS, OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import UnseenSignals
 from fusee.sdk.ops.error_classes import PythonReceiver, read_error
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
+from fusee.values.codec.payload import Codec
+from fusee.values.codec.plan import JsonSource
 
 if TYPE_CHECKING:
     from fusee.engine.runs.run_state import RunState

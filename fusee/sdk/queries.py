@@ -15,18 +15,18 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
 from fusee.base.exits import pass_on_exit
 from fusee.loop.current_loop import RunningLoop
-from fusee.record.failure.recorded import repr_of
 from fusee.sdk.run_snapshot import Change, Snapshot
 from fusee.sdk.source import definition_site
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.loop.workflow_loop import WorkflowLoop
-    from fusee.record.codec.payload import Codec
     from fusee.sdk.messages import Query
     from fusee.sdk.query_checks import HandlerChecks, QueryChecks
     from fusee.sdk.workflow import Workflow
+    from fusee.values.codec.payload import Codec
 
 _IN_QUERY = "a query handler: a query reads, it changes nothing"
 

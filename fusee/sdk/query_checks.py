@@ -12,7 +12,7 @@ from functools import partial
 from types import CodeType, MethodType
 from typing import Any
 
-from fusee.record.codec.plan import class_of
+from fusee.values.codec.plan import class_of
 
 FIRST_CALLS = 32
 CALLS_PER_CHECK = 100

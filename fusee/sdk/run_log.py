@@ -17,8 +17,8 @@ from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.exits import NO_TEXT, on_error, pass_on_exit
 from fusee.base.language import is_host
 from fusee.base.logging import emit, logger
-from fusee.record.failure.credentials import mask_text
-from fusee.record.failure.recorded import STACK_MARK, clean, repr_of
+from fusee.values.failure.credentials import mask_text
+from fusee.values.failure.recorded import STACK_MARK, clean, repr_of
 
 if TYPE_CHECKING:
     from fusee.sdk.unawaited import TrackedOp

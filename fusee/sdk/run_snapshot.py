@@ -26,9 +26,9 @@ from types import (
 )
 from typing import TYPE_CHECKING, Any
 
-from fusee.record.codec.plan import class_of
-from fusee.record.main_module import workflow_modules
 from fusee.sdk.source import is_application_file
+from fusee.values.codec.plan import class_of
+from fusee.values.main_module import workflow_modules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

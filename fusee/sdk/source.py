@@ -12,7 +12,7 @@ from typing import Any
 
 from fusee.base.exits import on_error
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.failure.recorded import clean
+from fusee.values.failure.recorded import clean
 
 _OURS = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 _TURN = WorkflowLoop.turn.__code__

@@ -23,17 +23,17 @@ from fusee.base.logging import diagnose_definition, logger
 from fusee.base.names import check_name
 from fusee.engine.steps.permits import LimitUse
 from fusee.engine.steps.step_task import OnCancel
-from fusee.record.codec.payload import Codec
-from fusee.record.codec.plan import class_of
-from fusee.record.codec.signature import (
+from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
+from fusee.sdk.retry import Duration, Retry
+from fusee.values.codec.payload import Codec
+from fusee.values.codec.plan import class_of
+from fusee.values.codec.signature import (
     BasicSignature,
     CallSignature,
     layers_of,
     name_of,
     step_signature,
 )
-from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
-from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
 Input = TypeVar("Input")

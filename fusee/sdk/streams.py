@@ -9,10 +9,10 @@ from fusee.base.errors import FuseeError
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.base.run_rules import call_at_level
-from fusee.record.codec.payload import Codec, codec_for
 from fusee.sdk.context import current_context
 from fusee.sdk.current import CURRENT
 from fusee.sdk.messages import type_arguments
+from fusee.values.codec.payload import Codec, codec_for
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine

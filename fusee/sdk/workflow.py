@@ -26,10 +26,10 @@ from fusee.base.durations import seconds
 from fusee.base.errors import EncodeError
 from fusee.base.names import check_name
 from fusee.engine.program import HoldReason, detailed
-from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
-from fusee.record.main_module import workflow_modules
 from fusee.sdk.context import Context
+from fusee.values.codec.signature import CallSignature
+from fusee.values.main_module import workflow_modules
 
 if TYPE_CHECKING:
     from fusee.sdk.queues import Queue

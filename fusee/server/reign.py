@@ -26,7 +26,6 @@ from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption.policy import has_marker, marker_groups
 from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.runs.run_table import ENCRYPTION_MARKER
-from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.connection_checks import ConnectionChecks
@@ -47,6 +46,7 @@ from fusee.server.session import SessionError
 from fusee.server.shared_log import SharedLog
 from fusee.server.slow_workers import SlowWorkers
 from fusee.server.stored_calls import StoredCalls
+from fusee.values.failure.encode import encode_failure
 from fusee.wire import worker_messages as messages
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import ErrorReply

@@ -24,10 +24,10 @@ from fusee.base.limits import (
     SESSION_CALL_BYTES_MAX,
     SESSION_CALLS_MAX,
 )
-from fusee.record.failure.encode import encode_failure
 from fusee.server.lookups import size_of, state_for_call
 from fusee.server.pins import IdPins
 from fusee.server.session import PendingCall, SessionError
+from fusee.values.failure.encode import encode_failure
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply, ErrorReply
 from fusee.wire.frame import BadFrame

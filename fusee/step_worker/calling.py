@@ -12,9 +12,9 @@ import msgspec
 
 from fusee.api.plain_values import read_or_untag
 from fusee.base.errors import PayloadError, StepCancelled
-from fusee.record.codec.js_tags import for_python
 from fusee.sdk.current import CURRENT
 from fusee.step_worker.job import raised, returned, unrecorded
+from fusee.values.codec.js_tags import for_python
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable

@@ -27,12 +27,12 @@ from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import mark_unstorable
-from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import key_id_of
-from fusee.record.failure.brief import describe_failure
-from fusee.record.failure.encode import encode_failure
 from fusee.sdk.current import decode_details, encode_details
 from fusee.step_worker.items import check_nesting
+from fusee.values.codec.payload import too_large
+from fusee.values.failure.brief import describe_failure
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping

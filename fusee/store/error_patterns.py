@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 
 from fusee.base.patterns import lazy_pattern
-from fusee.record.failure.brief import TEXT_CHARS_MAX
+from fusee.values.failure.brief import TEXT_CHARS_MAX
 
 PATTERN_CHARS_MAX = 200
 _CUT_STEP_CHARS = 50

@@ -10,9 +10,9 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from fusee.base.exceptions import add_note
-from fusee.record.codec.signature import signature_of
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.outcome import Stuck
+from fusee.values.codec.signature import signature_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

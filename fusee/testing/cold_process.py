@@ -22,13 +22,13 @@ from importlib.util import module_from_spec
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from fusee.record.failure.decode import find_class
-from fusee.record.failure.encode import decode_failure, encode_failure
-from fusee.record.failure.recorded import name_of_class
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.threads import SimThreads
+from fusee.values.failure.decode import find_class
+from fusee.values.failure.encode import decode_failure, encode_failure
+from fusee.values.failure.recorded import name_of_class
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable

@@ -8,9 +8,9 @@ import os
 from typing import TYPE_CHECKING, Any, ParamSpec
 
 from fusee.base.exceptions import add_note
-from fusee.record.codec.signature import signature_of
 from fusee.testing import seed_options
 from fusee.testing.world.seeds import number
+from fusee.values.codec.signature import signature_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -16,7 +16,6 @@ from fusee.base.exceptions import add_note
 from fusee.base.limits import FRAME_BYTES_MAX, MIB
 from fusee.io.encryption.keys import KeySource, cipher_of, load_keys
 from fusee.log.segment import SegmentSizes
-from fusee.record.codec.payload import clear_codec_cache
 from fusee.runtime.config import EngineConfig, check_config
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
@@ -36,6 +35,7 @@ from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
+from fusee.values.codec.payload import clear_codec_cache
 
 if TYPE_CHECKING:
     from fusee.engine.runs.run_state import RunState

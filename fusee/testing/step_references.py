@@ -16,8 +16,8 @@ from difflib import get_close_matches
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.record.codec.signature import name_of
 from fusee.sdk.workflow import Workflow
+from fusee.values.codec.signature import name_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.record.codec.signature import name_of
 from fusee.testing.assertion_errors import accepts, is_test_failure
+from fusee.values.codec.signature import name_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,10 +9,10 @@ from typing import Any
 import msgspec
 
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
-from fusee.record.codec.exact import escaped, may_have_tag, parse_with_digits
-from fusee.record.codec.parsed_json import WIDE_BYTES_MIN, is_too_deep, parse
-from fusee.record.codec.payload import too_large
 from fusee.sdk.current import encode_details
+from fusee.values.codec.exact import escaped, may_have_tag, parse_with_digits
+from fusee.values.codec.parsed_json import WIDE_BYTES_MIN, is_too_deep, parse
+from fusee.values.codec.payload import too_large
 
 _VALUE = "the value"
 _ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNORECASE)

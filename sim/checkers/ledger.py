@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.projection.retention import GONE_REQUESTS_MAX
-from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import Status
+from fusee.values.failure.brief import describe_failure
 from sim.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
 from sim.checkers.facts import Facts
 

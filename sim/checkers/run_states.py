@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from fusee import RetriesExhausted, RunInfo, StepFailed
 from fusee.record import kinds
-from fusee.record.failure.encode import decode_failure
+from fusee.values.failure.encode import decode_failure
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.runs.journal_copy import NOT_COPIED
 from fusee.record import kinds
-from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import OpKind, Outcome, Status
+from fusee.values.failure.brief import describe_failure
 from sim.model.semantics import events
 from sim.model.semantics.events import Result
 

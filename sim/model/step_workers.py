@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee.api.requests import PollStepsRequest
 from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.base.limits import STEP_LOSSES_MAX
-from fusee.record.failure.encode import encode_failure
+from fusee.values.failure.encode import encode_failure
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 from sim.model.application import POOL, Declined
 from sim.model.semantics.events import StepCall

@@ -20,10 +20,10 @@ import fusee.engine.queues.runs  # An engine would import these only during a se
 import fusee.sdk.schedules.workflow_v1
 from fusee import Context, Every, Queue, Signal
 from fusee.base.errors import FuseeError, Overloaded
-from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import Status
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
+from fusee.values.failure.encode import decode_failure
 from sim.checkers.queues import broken_rules
 from sim.checkers.run_states import misreported
 from sim.model import upgrade

@@ -14,8 +14,8 @@ import fusee
 from fusee import Context, Retry, Signal, Stream, Update
 from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.base.errors import FuseeError
-from fusee.record.failure.encode import encode_failure
 from fusee.testing.world.process import STEP_LEASE_S
+from fusee.values.failure.encode import encode_failure
 from fusee.wire.calls import StepReport
 from sim.checkers.streams import LAST_TEXT, WORKFLOW, StepCall, code_item
 from sim.model.application import POOL, Declined

@@ -22,11 +22,11 @@ from fusee.base.limits import MIB
 from fusee.executor.items import CROWD
 from fusee.io.encryption.keys import cipher_of
 from fusee.log.segment import SegmentSizes
-from fusee.record.failure.encode import decode_failure
 from fusee.record.items import place_of
 from fusee.record.kinds import Status
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
+from fusee.values.failure.encode import decode_failure
 from sim.checkers.streams import Cursor, ReaderChecker, wrong_entries
 from sim.model import upgrade
 from sim.model.old_runs import old_id, run_level_of

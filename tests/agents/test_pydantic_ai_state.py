@@ -31,8 +31,8 @@ from pydantic_ai.external_events import wait_for_external_event
 from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
-from fusee.record.codec.payload import codec_for, register_classes
 from fusee.testing import Simulator
+from fusee.values.codec.payload import codec_for, register_classes
 from tests.agents.pydantic_ai_worlds import (
     durable,
     outcome_of,

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from bench.harness.deployment import compile_native, extract_commit
-from fusee.record.codec import native
+from fusee.values.codec import native
 
 pytest.importorskip("hatchling")
 
@@ -18,6 +18,6 @@ def test_an_extracted_commit_gets_its_own_module(tmp_path):
     compile_native(tmp_path)  # A commit without the source has nothing to build.
     compile_native(extract_commit("HEAD", tmp_path))
 
-    program = "from fusee.record.codec import native; print(native.take.__self__.__file__)"
+    program = "from fusee.values.codec import native; print(native.take.__self__.__file__)"
     loaded = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True)
     assert loaded.startswith(str(tmp_path))

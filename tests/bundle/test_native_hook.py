@@ -17,7 +17,7 @@ needs_compiler = pytest.mark.skipif(
     not (shutil.which("cc") and Path(sysconfig.get_path("include"), "Python.h").exists()),
     reason="it needs cc and Python's headers",
 )
-MODULE = "fusee/record/codec/_native.abi3.so"
+MODULE = "fusee/values/codec/_native.abi3.so"
 
 
 def build(folder):
@@ -61,7 +61,7 @@ def test_with_a_compiler_the_wheel_has_a_module_that_loads(tmp_path, monkeypatch
     assert "-cp315-abi3-" in wheel.name
     assert native_files(wheel) == [MODULE]
     shutil.unpack_archive(wheel, tmp_path, "zip")
-    program = "from fusee.record.codec import native; print(native.take.__self__.__file__)"
+    program = "from fusee.values.codec import native; print(native.take.__self__.__file__)"
     loaded = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True)
     assert Path(loaded.strip()) == tmp_path / MODULE
 

@@ -13,7 +13,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Engine
-from fusee.record.codec import native
+from fusee.values.codec import native
 from tests.support.waiting import wait_until
 
 

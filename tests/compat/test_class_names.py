@@ -9,15 +9,16 @@ from typing import Any
 
 import pytest
 
-from fusee import JournalEntry, LimitInfo, RunInfo, RunStatus
+from fusee import JournalEntry, LimitInfo, RunInfo, RunStatus, Snapshot
 from fusee.engine.reports.control_info import ControlEvent
 from fusee.engine.reports.describe import PendingOperation, RunListRow, UnreadSignal
 from fusee.engine.reports.link_info import ChildInfo
 from fusee.engine.reports.list_types import RunCount
 from fusee.engine.reports.tree import Branch, RunTree
-from fusee.record.codec.payload import codec_for, register_classes
-from fusee.record.failure.encode import decode_failure, encode_failure
-from fusee.record.failure.recorded import find_object, name_of_class
+from fusee.values.codec.payload import codec_for, register_classes
+from fusee.values.codec.plan import PlanError
+from fusee.values.failure.encode import decode_failure, encode_failure
+from fusee.values.failure.recorded import FailureInfo, find_object, name_of_class
 
 PINNED = {
     "fusee.engine.control_info:ControlEvent": ControlEvent,
@@ -32,6 +33,9 @@ PINNED = {
     "fusee.engine.permits:LimitInfo": LimitInfo,
     "fusee.engine.tree:Branch": Branch,
     "fusee.engine.tree:RunTree": RunTree,
+    "fusee.record.codec.plan:PlanError": PlanError,
+    "fusee.record.failure.recorded:FailureInfo": FailureInfo,
+    "fusee.record.failure.snapshot:Snapshot": Snapshot,
 }
 
 

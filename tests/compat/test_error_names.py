@@ -14,8 +14,8 @@ import pytest
 
 import fusee
 import fusee.testing
-from fusee.record.failure.encode import decode_failure, encode_failure
-from fusee.record.failure.recorded import name_of_class
+from fusee.values.failure.encode import decode_failure, encode_failure
+from fusee.values.failure.recorded import name_of_class
 
 BASE_ERRORS = """
     ChildLimitExceeded

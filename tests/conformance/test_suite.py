@@ -17,7 +17,7 @@ from conformance.python.interpreter import Interpreter
 from fusee import AlreadyRunning
 from fusee.host.messages import commands
 from fusee.record import kinds
-from fusee.record.failure.encode import encode_failure
+from fusee.values.failure.encode import encode_failure
 
 SCENARIOS = scenario.read_all()
 README = (Path(scenario.__file__).parent / "README.md").read_text()

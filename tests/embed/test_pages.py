@@ -15,9 +15,9 @@ from fusee.base.limits import INDEXED_TURNS_AT_ONCE, PAGE_ATTEMPTS_MAX
 from fusee.engine.reports.journal_reader import JournalReader
 from fusee.engine.runs.run_table import RunTable
 from fusee.record.encryption.turns import TurnCodec
-from fusee.record.failure.encode import encode_failure
 from fusee.record.group import encode_records
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Scheduled, Started
+from fusee.values.failure.encode import encode_failure
 from tests.support.waiting import until
 
 go = Signal[int]("go")

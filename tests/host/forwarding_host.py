@@ -7,7 +7,7 @@ The message `stray` forwards the outcome of the first step of the run whose ID i
 from fusee.engine.steps.outcome_transfer import accept, pending_attempts
 from fusee.host.runs import Runs
 from fusee.host.session import serve
-from fusee.record.failure.encode import encode_failure
+from fusee.values.failure.encode import encode_failure
 from fusee.wire.calls import NextAttempt, StepOutcome
 
 

@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 from msgspec import Raw
 
 from fusee.host.codecs import Codecs
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 
 OF_PROGRAM = b'{"at":{"$zone":["2027-03-27T09:00:00+01:00",{"zone":"Europe/Berlin"}]}}'
 ZONED = Codecs.of(["plain_values", "zones"]).value

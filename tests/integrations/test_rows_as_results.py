@@ -12,7 +12,7 @@ from uuid import UUID
 import pytest
 
 from tests.integrations.apps import HAS_POSTGRESQL
-from tests.record.test_ordinary_values import stored
+from tests.values.test_ordinary_values import stored
 
 pytestmark = pytest.mark.skipif(not HAS_POSTGRESQL, reason="`.ci/run postgresql` runs it")
 COLUMNS = {

@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import botocore.session
 from botocore.config import Config
 
-from tests.record.test_ordinary_values import stored
+from tests.values.test_ordinary_values import stored
 
 LISTING = b"""<ListBucketResult><Name>invoices</Name><IsTruncated>false</IsTruncated><Contents>
 <Key>7.pdf</Key><LastModified>2026-06-01T12:00:00.000Z</LastModified><Size>9900000000</Size>

@@ -24,7 +24,7 @@ import urllib3
 from botocore.errorfactory import ClientExceptionsFactory
 from pydantic_core import PydanticCustomError
 
-from fusee.record.failure.encode import encode_failure
+from fusee.values.failure.encode import encode_failure
 from tests.libraries.error_server import COOKIE, SECRET, serving
 from tests.support.children import environment
 from tests.support.failures import raised_by, round_trip, views_of

@@ -21,7 +21,7 @@ from sqlmodel import Field, Relationship, Session, SQLModel, create_engine
 
 from fusee import EncodeError
 from fusee.base.run_rules import call_at_level
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 from tests.support.payload_classes import Point, refused
 from tests.support.payload_models import Box, Loose, kept, visible
 

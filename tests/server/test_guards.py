@@ -14,8 +14,8 @@ from cluster.local.ports import free_ports
 from fusee import ConfigError, Overloaded
 from fusee.base import limits
 from fusee.io.net.tls import Tls
-from fusee.record.failure.encode import decode_failure
 from fusee.server import Server
+from fusee.values.failure.encode import decode_failure
 from fusee.wire import worker_messages as m
 from fusee.wire.calls import CallReply
 from fusee.wire.certificate_roles import check_server_certificate, worker_certificate_name

@@ -11,8 +11,8 @@ from fusee import KeyMissing, Overloaded, RunNotFound
 from fusee.admin import messages as admin
 from fusee.api import requests
 from fusee.engine.commands.restore_pause import PAUSE_ID, pause_groups
-from fusee.record.failure.encode import decode_failure
 from fusee.runtime.admin_target import OwnerTarget
+from fusee.values.failure.encode import decode_failure
 from fusee.wire import worker_messages as m
 from fusee.wire.calls import CallReply, SignalReply, StartReply
 from tests.server.scripted import (

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.record.failure.brief import brief_errors
-from fusee.record.failure.encode import encode_failure
 from fusee.store.error_patterns import PATTERN_CHARS_MAX, pattern_of
+from fusee.values.failure.brief import brief_errors
+from fusee.values.failure.encode import encode_failure
 
 VALUES = [
     "7",

@@ -16,7 +16,6 @@ from fusee.admin.status.engine_status import _count_runs
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.page_types import PERIODS
 from fusee.record.attributes import DISMISSED
-from fusee.record.failure.encode import encode_failure
 from fusee.record.group import CLOSES
 from fusee.record.kinds import (
     Action,
@@ -35,6 +34,7 @@ from fusee.store.checkpoint.export import StoreBuilder, content_id, read_chunks
 from fusee.store.search.executor import SearchExecutor
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
+from fusee.values.failure.encode import encode_failure
 from fusee.web.ui.charts import TimeAxis
 from fusee.web.ui.overview import DISMISSED_RUNS, KINDS, charts_of, query_of
 from sim.store.run_log import GROUP_ID, RunLog

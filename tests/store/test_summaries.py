@@ -13,7 +13,6 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection import summary
 from fusee.engine.projection.fold import no_pause
 from fusee.engine.reports.list_types import ListRequest
-from fusee.record.failure.encode import encode_failure
 from fusee.record.group import CLOSES, encode_records
 from fusee.record.kinds import (
     Action,
@@ -39,6 +38,7 @@ from fusee.store.rows import PAGE, journals_of
 from fusee.store.search.executor import SearchExecutor
 from fusee.store.summaries import check_summaries
 from fusee.store.validation import open_database
+from fusee.values.failure.encode import encode_failure
 from sim.store.run_log import GROUP_ID, T0, RunLog
 
 HOUR_US = 3_600_000_000

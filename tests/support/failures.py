@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from fusee import Context, Query, QueryFailed, Signal, WorkflowFailed, workflow
-from fusee.record.failure.encode import decode_failure, encode_failure
+from fusee.values.failure.encode import decode_failure, encode_failure
 from tests.support.engines import engine_of
 from tests.support.fakes.crash_device import CrashDevice
 

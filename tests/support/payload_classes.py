@@ -21,7 +21,7 @@ import pydantic
 import pytest
 
 from fusee.base.errors import EncodeError
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 
 T = TypeVar("T")
 

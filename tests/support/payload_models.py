@@ -85,7 +85,7 @@ def visible(value: Any) -> Any:
 def kept(annotation: Any, value: Any) -> Any:
     """Check that nothing of a value changes, live or on replay, and return the replayed one."""
     # The release imports this module too, and has its codec elsewhere.
-    from fusee.record.codec.payload import codec_for
+    from fusee.values.codec.payload import codec_for
 
     codec = codec_for(annotation, where="value")
     before = visible(value)

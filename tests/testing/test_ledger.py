@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import (
     AttemptFailed,
     Closed,
@@ -16,6 +15,7 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
+from fusee.values.failure.encode import encode_failure
 from sim.checkers.facts import Facts
 from sim.checkers.ledger import Ledger
 

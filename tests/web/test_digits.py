@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from fusee import Completion, Context, Engine, Query, Signal, Update, remote_step, workflow
-from fusee.record.codec.parsed_json import WIDE_BYTES_MIN
+from fusee.values.codec.parsed_json import WIDE_BYTES_MIN
 from fusee.web.values import parse_json, payload_of, with_digits
 from tests.support.aio import in_loop
 from tests.support.waiting import until

@@ -19,8 +19,8 @@ from fusee import Completion, Context, Engine, Query, Signal, Update, WebConfig,
 from fusee.api.nan_text import find_nan_text
 from fusee.api.requests import SignalRequest, StartRequest, UpdateRequest, with_source
 from fusee.client.stored_calls import StoringCaller
-from fusee.record.codec.payload import codec_for
 from fusee.runtime.admin_target import OwnerTarget
+from fusee.values.codec.payload import codec_for
 from tests.support.aio import in_loop
 from tests.support.groups.clusters import replicas
 from tests.support.waiting import until

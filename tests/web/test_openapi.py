@@ -15,12 +15,12 @@ from pydantic import AliasChoices, ConfigDict, Field, create_model
 from fusee import Engine
 from fusee.api.code_types import CallTypes, CodeTypes
 from fusee.client.code_types import code_types, merged
-from fusee.record.codec.exact import plain_payload
-from fusee.record.codec.json_schema import SchemaBuilder
-from fusee.record.codec.payload import codec_for
-from fusee.record.codec.plan import JsonSource
-from fusee.record.codec.schema_definitions import identifier_of, parts_of
 from fusee.sdk.registry import Registry
+from fusee.values.codec.exact import plain_payload
+from fusee.values.codec.json_schema import SchemaBuilder
+from fusee.values.codec.payload import codec_for
+from fusee.values.codec.plan import JsonSource
+from fusee.values.codec.schema_definitions import identifier_of, parts_of
 from fusee.web.api.openapi import openapi_document
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, until

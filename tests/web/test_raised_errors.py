@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from fusee.base.errors import StepFailed
-from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import FailureInfo
+from fusee.values.failure.encode import encode_failure
+from fusee.values.failure.recorded import FailureInfo
 from fusee.web.api.failures import RaisedError, raised_error_of
 
 

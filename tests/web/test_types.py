@@ -21,11 +21,11 @@ import fusee
 from fusee import Context, Signal, Update, workflow
 from fusee.api.requests import CodeTypesRequest
 from fusee.client.code_types import code_types
-from fusee.record.codec.exact import plain_payload
-from fusee.record.codec.json_schema import SchemaBuilder
-from fusee.record.codec.payload import codec_for
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.sdk.registry import Registry
+from fusee.values.codec.exact import plain_payload
+from fusee.values.codec.json_schema import SchemaBuilder
+from fusee.values.codec.payload import codec_for
 from fusee.web.api.openapi import openapi_document
 from tests.server.scripted import with_manual_time
 from tests.support import web as shop

@@ -17,9 +17,9 @@ from fusee.base.errors import PayloadMismatch
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import WEB_NESTING_MAX
 from fusee.base.run_rules import call_at_level
-from fusee.record.codec.parsed_json import WIDE_BYTES_MIN
-from fusee.record.codec.payload import codec_for
-from fusee.record.codec.signature import CallSignature
+from fusee.values.codec.parsed_json import WIDE_BYTES_MIN
+from fusee.values.codec.payload import codec_for
+from fusee.values.codec.signature import CallSignature
 from fusee.web.values import completion_payload_of, details_of, parse_json, payload_of
 from tests.support.aio import in_loop
 from tests.support.call_counts import counted_calls

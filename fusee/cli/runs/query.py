@@ -19,7 +19,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
-from fusee.record.codec.exact import plain_payload
+from fusee.values.codec.exact import plain_payload
 
 
 @click.command("query")

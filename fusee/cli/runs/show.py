@@ -32,8 +32,8 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import text_of
-from fusee.record.failure.recorded import FailureInfo, traceback_lines
-from fusee.record.failure.report import plain_error
+from fusee.values.failure.recorded import FailureInfo, traceback_lines
+from fusee.values.failure.report import plain_error
 
 if TYPE_CHECKING:
     from datetime import date

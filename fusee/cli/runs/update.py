@@ -17,7 +17,7 @@ from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.client.updates import result_of
 from fusee.engine.runs.update_index import UpdateReply, UpdateStage
-from fusee.record.codec.exact import plain_payload
+from fusee.values.codec.exact import plain_payload
 
 
 @click.command("update")

@@ -19,7 +19,7 @@ from fusee.cli.runs.list import next_retained_run
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import PendingOperation, RunInfo, RunStatus
-from fusee.record.failure.report import plain_error
+from fusee.values.failure.report import plain_error
 
 PENDING_SHOWN_MAX = 10
 """How many pending operations one line names. A parent may wait for thousands."""

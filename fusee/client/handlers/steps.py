@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 from fusee.api import requests
 from fusee.engine.commands import complete
 from fusee.engine.commands import query as query_command
-from fusee.record.codec.js_tags import JS_MARK, for_python
 from fusee.record.kinds import Outcome
+from fusee.values.codec.js_tags import JS_MARK, for_python
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher

@@ -23,11 +23,11 @@ from fusee.engine.program import OpResult
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.run_state import FinishedRun, RunState, newest_records
 from fusee.engine.steps.heartbeats import record_heartbeat, record_interval_s
-from fusee.record.codec.exact import is_same_json
 from fusee.record.completion_token import decode_input
-from fusee.record.failure.brief import describe_failure
-from fusee.record.failure.recorded import name_of_class
 from fusee.record.kinds import Completed, Heartbeat, OpKind, Outcome, Scheduled
+from fusee.values.codec.exact import is_same_json
+from fusee.values.failure.brief import describe_failure
+from fusee.values.failure.recorded import name_of_class
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket

@@ -10,8 +10,8 @@ import msgspec
 
 from fusee.engine.commands.reuse import SEARCHED_RECORDS_MAX
 from fusee.engine.runs.run_state import oldest_records
-from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.kinds import BuildChanged
+from fusee.values.codec.difference import Difference, difference_of
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core

@@ -18,8 +18,8 @@ from fusee.engine.runs.lookup import CommandRefusal, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.engine.turns.finishing import check_call
-from fusee.record.codec.difference import Difference
 from fusee.record.encryption.turns import Unreadable
+from fusee.values.codec.difference import Difference
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -31,10 +31,10 @@ from fusee.engine.runs.control import state_of
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.reserved_ids import check_start
 from fusee.engine.runs.run_state import FinishedRun
-from fusee.record.codec.difference import Difference
 from fusee.record.group import STARTS
 from fusee.record.kinds import Configured, Queued, Started
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
+from fusee.values.codec.difference import Difference
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -21,8 +21,8 @@ from fusee.engine.ops.step import cancel_attempt, start_attempt
 from fusee.engine.program import OpResult
 from fusee.engine.steps.heartbeats import RECORDS_PER_TIMEOUT
 from fusee.engine.turns.inbox import has_arrived, record_undelivered
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, CompletionStarted, Outcome
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket

@@ -18,8 +18,8 @@ from fusee.engine.runs.lifecycle import hold_for_finding
 from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
 from fusee.engine.steps.failing_steps import WARNED_ATTEMPT_MIN, failing_step_text
 from fusee.engine.turns.inbox import drop_from_inbox, has_arrived, record_undelivered
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket

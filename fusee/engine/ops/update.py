@@ -17,8 +17,8 @@ from fusee.engine.commands.update import answer_callers, ask_for_turn, index_of
 from fusee.engine.ops.wait import has_reader
 from fusee.engine.runs.lifecycle import reload
 from fusee.engine.runs.update_index import UpdateStage
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import OpKind, UpdateRefused
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core

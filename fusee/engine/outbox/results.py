@@ -11,8 +11,8 @@ from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.program import OpResult
 from fusee.engine.runs.control import timed_out
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import ChildEnded, Completed, Outcome, Status
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError

@@ -13,7 +13,6 @@ from typing import Any, Literal, NamedTuple, cast
 
 import msgspec
 
-from fusee.record.failure.brief import BriefError, brief_errors
 from fusee.record.group import Group, decode_records
 from fusee.record.kinds import (
     Action,
@@ -35,6 +34,7 @@ from fusee.record.kinds import (
     StepDropped,
     StoredRecord,
 )
+from fusee.values.failure.brief import BriefError, brief_errors
 
 NOTABLE = (AttemptFailed, Controlled, Finishing, Queued)
 """The records that can keep a run from being `ACTIVE` although a call of a step follows them."""
@@ -148,7 +148,7 @@ class Summary(msgspec.Struct, omit_defaults=True):
             case Encrypted():
                 return
             case AttemptFailed(position, attempt) if position in self.steps:
-                problem = Problem(self.steps[position], attempt + 1, _error_of(record.failure))
+                problem = Problem(self.steps[position], attempt + 1, _error_of(values.failure))
                 self.retries[position] = problem, record.due_us
             case CompletionStarted() | StepDropped():
                 self.steps.pop(record.position, None)

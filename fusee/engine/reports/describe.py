@@ -25,10 +25,7 @@ from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.runs.run_table import RunTable
 from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.record.attributes import Attributes, changed, values_of
-from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable
-from fusee.record.failure.brief import describe_failure
-from fusee.record.failure.recorded import FailureInfo
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
@@ -42,10 +39,13 @@ from fusee.record.kinds import (
     Scheduled,
     Status,
 )
+from fusee.values.codec.exact import plain_payload
+from fusee.values.failure.brief import describe_failure
+from fusee.values.failure.recorded import FailureInfo
 
 if TYPE_CHECKING:
     from fusee.journal.machine import JournalLimits
-    from fusee.record.failure.report import FailureReader
+    from fusee.values.failure.report import FailureReader
 
 BUILDS_MAX = 20
 """How many changes of its build the description of a run lists."""
@@ -441,7 +441,7 @@ def _state(
 
 
 def _failure_reader(*chars_max: int) -> FailureReader:
-    from fusee.record.failure.report import FailureReader  # A late import (LI-1).
+    from fusee.values.failure.report import FailureReader  # A late import (LI-1).
 
     return FailureReader(*chars_max)
 
@@ -472,7 +472,7 @@ def failed_attempt(
 ) -> FailedAttempt:
     """Return an attempt that is retried, or the one whose failure is its operation's outcome."""
     if isinstance(record, AttemptFailed):
-        payload, retry_at = record.failure, instant(record.due_us)
+        payload, retry_at = values.failure, instant(record.due_us)
     else:
         payload, retry_at = record.payload, None
     error, at = shortened(failure_text(payload), error_chars_max), instant(record.at_us)

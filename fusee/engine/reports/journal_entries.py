@@ -14,7 +14,6 @@ from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.record.encryption.turns import Unreadable, unreadable_in
-from fusee.record.failure.report import FailureReader
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
@@ -30,6 +29,7 @@ from fusee.record.kinds import (
     Scheduled,
     SignalReceived,
 )
+from fusee.values.failure.report import FailureReader
 
 JOURNAL_FAILURES_CHARS_MAX = 2_000_000
 """How much text the tracebacks of a whole journal may have. The newest get it."""
@@ -59,7 +59,7 @@ def fill_journal(
     records = list(chain.from_iterable(turns))
     yield from _fill_entries(entries, records, full_inputs=full_inputs)
     failed = [
-        (record.position, record.failure if isinstance(record, AttemptFailed) else record.payload)
+        (record.position, values.failure if isinstance(record, AttemptFailed) else record.payload)
         for record in records
         if type(record) is AttemptFailed
         or (type(record) is Completed and record.outcome == Outcome.FAILURE)
@@ -101,7 +101,7 @@ def _fill_entries(
             case Delivered():
                 delivered.add(record.position)
             case AttemptFailed():
-                errors.setdefault(record.position, []).append(failure_text(record.failure))
+                errors.setdefault(record.position, []).append(failure_text(values.failure))
             case SignalReceived():
                 signals[record.number] = record
             case _:

@@ -39,7 +39,6 @@ from fusee.engine.reports.real_times import in_real_time
 from fusee.journal.history import add_record, build_history
 from fusee.journal.links import Links
 from fusee.record.attributes import changed, values_of
-from fusee.record.failure.report import MESSAGE_CHARS_MIN, FailureReader
 from fusee.record.group import encode_journal
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -57,6 +56,7 @@ from fusee.record.kinds import (
     SignalReceived,
     Status,
 )
+from fusee.values.failure.report import MESSAGE_CHARS_MIN, FailureReader
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -66,8 +66,8 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
     from fusee.record.encryption.turns import TurnCodec
-    from fusee.record.failure.recorded import FailureInfo
     from fusee.record.kinds import AnyRecord
+    from fusee.values.failure.recorded import FailureInfo
 
 _SIGNAL, _STEP, _UPDATE = Outcome.SIGNAL, OpKind.STEP, OpKind.UPDATE
 _OF_OPERATION = (Scheduled, Drawn, Described, Completed, Delivered, AttemptFailed, Patched)

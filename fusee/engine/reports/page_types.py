@@ -10,7 +10,7 @@ import msgspec
 from fusee.base.diagnostics.tracker import Tally
 from fusee.engine.reports.describe import FailedAttempt, JournalEntry, RunInfo
 from fusee.record.attributes import Attributes
-from fusee.record.failure.recorded import FailureInfo
+from fusee.values.failure.recorded import FailureInfo
 
 
 class PageOperation(msgspec.Struct, frozen=True):

@@ -13,7 +13,6 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import UPDATES_KNOWN_MAX
-from fusee.record.codec.difference import Difference
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import (
     Closed,
@@ -26,6 +25,7 @@ from fusee.record.kinds import (
     UpdateRequested,
     UpdatesKnown,
 )
+from fusee.values.codec.difference import Difference
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -179,7 +179,7 @@ class UpdateIndex:
         elif type(record) is UpdateRefused:
             entry = self.waiting.pop(record.update_id, None)
             if entry is not None:
-                entry.stage, entry.outcome = UpdateStage.REFUSED, record.failure
+                entry.stage, entry.outcome = UpdateStage.REFUSED, values.failure
         return entry
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.exits import NO_TEXT, on_error
-from fusee.record.failure.brief import describe_failure
-from fusee.record.failure.encode import raise_site
+from fusee.values.failure.brief import describe_failure
+from fusee.values.failure.encode import raise_site
 
 if TYPE_CHECKING:
     from fusee.engine.steps.step_task import StepTask

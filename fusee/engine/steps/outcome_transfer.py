@@ -29,9 +29,6 @@ from fusee.engine.runs.run_state import AttemptState, Awaited, Forwarded, RunSta
 from fusee.engine.steps.heartbeats import record_heartbeat
 from fusee.engine.streams.writes import Item, count_of, read_writers, take_items
 from fusee.engine.turns.inbox import has_arrived, record_undelivered
-from fusee.record.failure.brief import describe_failure
-from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import decode_group
 from fusee.record.kinds import (
     AttemptFailed,
@@ -41,6 +38,9 @@ from fusee.record.kinds import (
     Outcome,
     Scheduled,
 )
+from fusee.values.failure.brief import describe_failure
+from fusee.values.failure.encode import encode_failure
+from fusee.values.failure.recorded import name_of_class
 from fusee.wire.calls import NextAttempt, Stall, StepAttempt, StepOutcome
 
 if TYPE_CHECKING:

@@ -26,9 +26,9 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.run_rules import call_at_level
 from fusee.engine.program import OpResult
 from fusee.engine.runs.run_state import Forwarded
-from fusee.record.failure.encode import decode_failure, encode_failure
-from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import AttemptFailed, Outcome
+from fusee.values.failure.encode import decode_failure, encode_failure
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from fusee.base.diagnostics.entry import Finding
 from fusee.engine.ops import HANDLERS
 from fusee.engine.program import OpResult
-from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import OpKind, Outcome, Status
+from fusee.values.failure.brief import describe_failure
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -18,7 +18,6 @@ from fusee.base.names import check_id, check_name
 from fusee.base.run_rules import FIRST_LEVELS, call_at_level
 from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.record.attributes import Attributes, changed
-from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import (
     RETENTION_S,
     SCHEDULED_REUSE_GIVEN,
@@ -33,6 +32,7 @@ from fusee.sdk.messages import SignalSender, signal_of
 from fusee.sdk.op import Op
 from fusee.sdk.ops.later_calls import check_later_call
 from fusee.sdk.ops.search import SearchChange, check_count, collect
+from fusee.values.failure.recorded import summary_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping

@@ -12,15 +12,15 @@ from fusee.base.errors import CompletionClosed, DecodeError
 from fusee.base.names import check_name
 from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.ops.completion import answer_in, finish_start, with_answer
-from fusee.record.codec.parsed_json import rewrite_wide
-from fusee.record.codec.payload import Codec, codec_for, register_classes
-from fusee.record.codec.plan import JsonSource
 from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_input
 from fusee.record.kinds import OpKind, Outcome
 from fusee.sdk.op import Op, StepOp
 from fusee.sdk.ops.later_calls import check_later_call
 from fusee.sdk.step import StepSpec, positive_seconds, spec_of
 from fusee.sdk.unawaited import track_op
+from fusee.values.codec.parsed_json import rewrite_wide
+from fusee.values.codec.payload import Codec, codec_for, register_classes
+from fusee.values.codec.plan import JsonSource
 
 if TYPE_CHECKING:
     from collections.abc import Callable

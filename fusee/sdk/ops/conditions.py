@@ -16,8 +16,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.exits import pass_on_exit
-from fusee.record.failure.recorded import repr_of
 from fusee.sdk.source import is_users_code, place_text
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -19,8 +19,8 @@ from fusee.engine.program import RunOutcome, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
-from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import OpKind, Status
+from fusee.values.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from fusee.journal.machine import Machine

@@ -9,11 +9,11 @@ import msgspec
 
 from fusee.base.language import is_host
 from fusee.engine.program import UNDECODED
-from fusee.record.failure.decode import decode_failure, find_class
-from fusee.record.failure.libraries import is_library_class
-from fusee.record.failure.recorded import BASES_ATTRIBUTE, ExceptionRecord
-from fusee.record.main_module import MAIN_NAMES
 from fusee.sdk.ops.seen_errors import ErrorReceiver, first_seen, record_classes, report_loss
+from fusee.values.failure.decode import decode_failure, find_class
+from fusee.values.failure.libraries import is_library_class
+from fusee.values.failure.recorded import BASES_ATTRIBUTE, ExceptionRecord
+from fusee.values.main_module import MAIN_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -10,10 +10,10 @@ from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec, resolve_name
 from typing import Any
 
-from fusee.record.failure.decode import find_class
-from fusee.record.failure.libraries import is_library_class
-from fusee.record.failure.old_names import alias_error
-from fusee.record.failure.recorded import name_of_class
+from fusee.values.failure.decode import find_class
+from fusee.values.failure.libraries import is_library_class
+from fusee.values.failure.old_names import alias_error
+from fusee.values.failure.recorded import name_of_class
 
 
 def follow_old_name(name: str) -> None:

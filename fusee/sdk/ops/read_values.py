@@ -9,12 +9,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadError
-from fusee.record.codec.exact import FROZEN_MARK, without_layouts
 from fusee.record.kinds import ValueRead
+from fusee.values.codec.exact import FROZEN_MARK, without_layouts
 
 if TYPE_CHECKING:
     from fusee.journal.machine import Machine
-    from fusee.record.codec.payload import Codec
+    from fusee.values.codec.payload import Codec
 
 
 def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, value: object) -> None:

@@ -21,7 +21,6 @@ from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
 from fusee.journal.texts import without_handler
 from fusee.loop.evict import Evicted
-from fusee.record.codec.plan import JsonSource
 from fusee.record.kinds import (
     SCHEDULED_BUFFERED,
     SCHEDULED_HANDLED,
@@ -30,11 +29,12 @@ from fusee.record.kinds import (
     Outcome,
     Scheduled,
 )
-from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.untyped_inputs import refuse_mismatch, warn_of_mismatch
+from fusee.values.codec.plan import JsonSource
+from fusee.values.main_module import replayed_module
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext

@@ -24,23 +24,23 @@ from fusee.base.errors import (
 from fusee.base.exits import pass_on_exit
 from fusee.base.run_rules import call_at_level
 from fusee.journal.texts import undone_update, without_handler
-from fusee.record.codec.plan import JsonSource
-from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import repr_of, text_of
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
-from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.repeated_updates import Repetitions
 from fusee.sdk.ops.untyped_inputs import refuse_mismatch, warn_of_mismatch
+from fusee.values.codec.plan import JsonSource
+from fusee.values.failure.encode import encode_failure
+from fusee.values.failure.recorded import repr_of, text_of
+from fusee.values.main_module import replayed_module
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.loop.tasks import WorkflowTask
-    from fusee.record.codec.payload import Codec
     from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Update
+    from fusee.values.codec.payload import Codec
 
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output

@@ -21,13 +21,13 @@ from fusee.base.language import open_option
 from fusee.engine.turns.accepted_inputs import Refusal
 from fusee.loop.evict import Evicted
 from fusee.record.attributes import Attribute, AttributeKind, changed
-from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Drawn, OpKind, Outcome, with_child_headers
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.ops.children import Child, ChildOptions, record_child, send_message
 from fusee.sdk.schedules.messages import BadInput, NoWorkflow, UncheckedInput
 from fusee.sdk.workflow import name_bare_argument
+from fusee.values.failure.encode import decode_failure
+from fusee.values.failure.recorded import text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 import msgspec
 
 from fusee.base.errors import PayloadTooLarge
-from fusee.record.codec.payload import codec_for
 from fusee.record.schedules import SCHEDULE
+from fusee.values.codec.payload import codec_for
 
 if TYPE_CHECKING:
     from fusee.engine.runs.run_state import RunState

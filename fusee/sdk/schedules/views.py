@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from msgspec.structs import asdict
 
 from fusee.base.durations import instant
-from fusee.record.codec.exact import plain_payload
 from fusee.record.schedules import START_FAILED, STARTED
 from fusee.sdk.schedules.calendar import US_PER_S, text_of
 from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
 from fusee.sdk.schedules.planner import upcoming
+from fusee.values.codec.exact import plain_payload
 
 if TYPE_CHECKING:
     from datetime import datetime

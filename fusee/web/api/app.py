@@ -22,8 +22,8 @@ from fusee.base.errors import FuseeError, QueryFailed, UpdateFailed, UpdateRejec
 from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.client.actor import acting_as
-from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import STACK_MARK, text_of
+from fusee.values.failure.encode import encode_failure
+from fusee.values.failure.recorded import STACK_MARK, text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.failures import RaisedError, raised_error_of
 from fusee.web.api.openapi import openapi_document

@@ -6,9 +6,9 @@ from typing import Any
 
 import msgspec
 
-from fusee.record.failure.exact_fields import stack_and_data
-from fusee.record.failure.recorded import FailureInfo, FrameInfo
-from fusee.record.failure.report import FailureReader
+from fusee.values.failure.exact_fields import stack_and_data
+from fusee.values.failure.recorded import FailureInfo, FrameInfo
+from fusee.values.failure.report import FailureReader
 
 
 class RaisedError(msgspec.Struct, frozen=True):

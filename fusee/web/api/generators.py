@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.record.codec.plan import class_of
-from fusee.record.codec.schema_definitions import identifier_of, parts_of, properties_of
+from fusee.values.codec.plan import class_of
+from fusee.values.codec.schema_definitions import identifier_of, parts_of, properties_of
 
 if TYPE_CHECKING:
-    from fusee.record.codec.schema_definitions import Schema
+    from fusee.values.codec.schema_definitions import Schema
 
 
 def adapt_classes(classes: dict[str, Schema]) -> None:

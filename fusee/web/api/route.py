@@ -13,7 +13,7 @@ from fusee.api.requests import NewestRequest
 from fusee.base.durations import seconds
 from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name
-from fusee.record.codec.exact import plain_payload
+from fusee.values.codec.exact import plain_payload
 from fusee.web.api.schemas import NoParameters
 from fusee.web.values import payload_of, with_digits
 

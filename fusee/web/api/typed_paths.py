@@ -14,12 +14,12 @@ from urllib.parse import quote
 import msgspec
 
 from fusee.api.code_types import CodeTypes
-from fusee.record.codec.schema_definitions import identifier_of, with_references
+from fusee.values.codec.schema_definitions import identifier_of, with_references
 from fusee.web.api.generators import adapt_classes, adapt_schema
 
 if TYPE_CHECKING:
     from fusee.api.code_types import CallTypes
-    from fusee.record.codec.schema_definitions import Schema
+    from fusee.values.codec.schema_definitions import Schema
 
 COMPONENTS = "#/components/schemas/"
 _NULL = {"type": "null"}

@@ -21,8 +21,8 @@ from fusee.base.durations import instant
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.client.actor import acting_as
-from fusee.record.failure.recorded import text_of
-from fusee.record.failure.report import plain_error
+from fusee.values.failure.recorded import text_of
+from fusee.values.failure.report import plain_error
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, identity_of

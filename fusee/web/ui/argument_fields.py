@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
 
-from fusee.record.codec.scalars import is_non_finite_text
+from fusee.values.codec.scalars import is_non_finite_text
 from fusee.web.ui.forms import typed_json
 
 if TYPE_CHECKING:

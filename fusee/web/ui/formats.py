@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 import msgspec
 
 if TYPE_CHECKING:
-    from fusee.record.failure.recorded import FailureInfo, FrameInfo
+    from fusee.values.failure.recorded import FailureInfo, FrameInfo
 
 INDENTED_CHARS_MAX = 50_000
 INDENTED_BRACKETS_MAX = 500

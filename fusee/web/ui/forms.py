@@ -10,7 +10,7 @@ import secrets
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.names import check_id, check_name
-from fusee.record.failure.recorded import text_of
+from fusee.values.failure.recorded import text_of
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.identity import AccessDenied
 from fusee.web.ui.page import Page

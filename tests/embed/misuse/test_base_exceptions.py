@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 from fusee import Context, Query, QueryFailed, Retry, Signal, WorkflowFailed, step, workflow
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 import fusee
 from fusee import Context, Retry
-from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.testing import Faults, Simulator
+from fusee.values.failure.encode import decode_failure, encode_failure
 
 
 @dataclass(frozen=True)

@@ -22,8 +22,8 @@ from fusee import (
 )
 from fusee.api.requests import RetryRequest
 from fusee.base.limits import PAYLOAD_BYTES_WARN
-from fusee.record.codec.payload import codec_for
 from fusee.testing import Faults, Replayer, Simulator
+from fusee.values.codec.payload import codec_for
 from tests.embed.replay.test_holds import CONFIG, Parcel, in_each_mode, waiting_run
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened

@@ -9,9 +9,9 @@ import pytest
 
 from fusee import Context, EncodeError, Engine, Interceptor, workflow
 from fusee.engine.runs.lifecycle import reload
-from fusee.record.codec.members import edge_members
-from fusee.record.codec.signature import CallSignature
 from fusee.testing import Replayer
+from fusee.values.codec.members import edge_members
+from fusee.values.codec.signature import CallSignature
 from tests.support.aio import in_loop, until
 
 TURNS = 30

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.record.codec.signature import CallSignature
+from fusee.values.codec.signature import CallSignature
 from tests.support.aio import in_loop, until
 
 

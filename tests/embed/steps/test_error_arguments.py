@@ -10,9 +10,9 @@ import pytest
 
 import fusee
 from fusee.base.run_rules import call_at_level
-from fusee.record.codec.payload import codec_for
-from fusee.record.codec.signature import step_signature
 from fusee.testing import Replayer
+from fusee.values.codec.payload import codec_for
+from fusee.values.codec.signature import step_signature
 
 
 class Refused(Exception):

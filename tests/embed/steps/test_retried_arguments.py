@@ -9,7 +9,7 @@ import pydantic
 import pytest
 
 from fusee import Context, Engine, Retry, workflow
-from fusee.record.codec.signature import step_signature
+from fusee.values.codec.signature import step_signature
 from tests.support.aio import in_loop
 
 RETRY = Retry(attempts=3, initial=0.001)

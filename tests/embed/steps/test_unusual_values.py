@@ -9,7 +9,7 @@ import pydantic
 import pytest
 
 from fusee import Context, EncodeError, Engine, PayloadMismatch, workflow
-from fusee.record.codec.payload import codec_for
+from fusee.values.codec.payload import codec_for
 from tests.support.aio import in_loop, until
 
 

@@ -11,8 +11,8 @@ from fusee.admin.run_tree import tree_of
 from fusee.api import requests
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus, status_word
 from fusee.engine.reports.tree import RunTree
-from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import Status
+from fusee.values.failure.brief import describe_failure
 from fusee.web.api.failures import raised_error_of
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, json_of, wait_s_of
 from fusee.web.api.schemas import (

@@ -9,7 +9,7 @@ from fusee.api.requests import PollStepsRequest
 from fusee.api.step_documents import StepResult, is_encrypted, read_write
 from fusee.base.errors import DecodeError
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, KIB, NAME_BYTES_MAX, STEP_SLOTS_MAX
-from fusee.record.codec.payload import too_large
+from fusee.values.codec.payload import too_large
 from fusee.web.api.route import ApiCall, ApiRoute
 from fusee.web.api.schemas import NoParameters
 from fusee.web.identity import Role

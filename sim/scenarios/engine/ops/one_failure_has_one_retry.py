@@ -9,8 +9,8 @@ import fusee
 from fusee import Context
 from fusee.engine.ops.step import schedule_retry
 from fusee.engine.runs.lifecycle import reload
-from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed
+from fusee.values.failure.encode import encode_failure
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service

@@ -1,0 +1,195 @@
+"""Snapshots give the same bytes, values and refusals as the general path.
+
+Each seed makes a random annotation and values for it, some of which are spoiled.
+"""
+
+import dataclasses
+import operator
+import re
+from contextlib import suppress
+from datetime import datetime
+from typing import Annotated, Any, Literal
+
+import attrs
+import pydantic
+import pytest
+
+from fusee.base.errors import DecodeError, EncodeError
+from fusee.base.run_rules import call_at_level
+from fusee.values.codec import model_snapshots, native, scalars, snapshots, source
+from fusee.values.codec.exact import EXACT_MARK
+from fusee.values.codec.payload import clear_codec_cache, codec_for
+from fusee.values.codec.plan import JsonSource
+from fusee.values.codec.pydantic_models import PydanticPlan
+from fusee.values.codec.signature import step_signature
+from tests.values.random_values import BERLIN, NOON, State, mutable_parts, random_case, shown
+
+SEEDS = range(120)
+
+
+@pytest.fixture(autouse=True)
+def _python_code_only(monkeypatch):
+    """test_native.py compares the native module with the code that these tests check."""
+    monkeypatch.setattr(native, "take", None)
+    clear_codec_cache()
+    yield
+    clear_codec_cache()
+
+
+def outcome(function, value):
+    try:
+        result = function(value)
+    except (EncodeError, DecodeError) as error:
+        # Pydantic names a member of a union after its validator, of which there are two builds.
+        return "refused", re.sub(r"function-after\[.*?_BlankModel\]", "Model", str(error))
+    return shown(result), mutable_parts(result).keys().isdisjoint(mutable_parts(value))
+
+
+def outcomes(annotation, values):
+    def step(value):
+        pass
+
+    step.__annotations__ = {"value": annotation}
+    clear_codec_cache()
+    try:
+        codec = codec_for(annotation, where="value")
+    except EncodeError:
+        return []
+    signature = step_signature(step)
+
+    def second_attempt(value):
+        _, *call = signature.snapshot_call((value,), {}, is_retried=True)
+        signature.copy_call(*call)
+        return signature.copy_call(*call)
+
+    functions = [
+        second_attempt,
+        codec.roundtrip,
+        lambda value: codec.decode(codec.encode(value)),
+        lambda value: signature.snapshot_call((value,), {}),
+        lambda value: call_at_level(2, codec.encode, value),
+    ]
+    return [outcome(function, value) for value in values for function in functions]
+
+
+def compare(seed, in_model, **config):
+    """Return the outcomes of one seed's values on the fast path and on the general path."""
+    annotation, values = random_case(seed, in_model, **config)
+    fast = outcomes(annotation, values)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(snapshots.Snapshotter, "take", lambda *args: None)
+        patch.setattr(model_snapshots, "analyse", lambda *args, **kwargs: None)
+        general = outcomes(annotation, values)
+    clear_codec_cache()
+    return fast, general
+
+
+@pytest.mark.parametrize("in_model", [True, False], ids=["pydantic", "plain"])
+def test_both_paths_give_the_same_bytes_values_and_refusals(in_model):
+    for seed in SEEDS:
+        fast, general = compare(seed, in_model)
+        assert fast == general, f"seed {seed}"
+
+
+@pytest.mark.slow
+def test_both_paths_agree_on_frozen_models():
+    for seed in SEEDS:
+        fast, general = compare(seed, True, frozen=True)
+        assert fast == general, f"seed {seed}"
+
+
+def test_a_tagged_model_that_is_parsed_once_equals_one_that_is_lifted():
+    compared = 0
+    for seed in SEEDS:
+        annotation, values = random_case(seed, True)
+        for value in values:
+            with suppress(EncodeError):
+                codec = codec_for(annotation, where="value")
+                data = codec.encode(value)
+                if isinstance(codec.plan, PydanticPlan) and data.startswith(EXACT_MARK):
+                    compared += 1
+                    lifted = codec.decode_from(JsonSource.PAYLOAD, data)
+                    assert shown(codec.decode(data)) == shown(lifted), f"seed {seed}"
+    assert compared > 100
+
+
+def keep_the_zone(self, moment):
+    return moment, None
+
+
+@pytest.mark.parametrize(
+    ("in_model", "target", "name", "bug"),
+    [
+        (True, model_snapshots._Datetimes, "copy_and_patch", keep_the_zone),
+        (True, model_snapshots, "_steps", lambda part, key: [f"item, _ = {part.pair}"]),
+        (False, snapshots, "IS_FLOAT", "type(item) is float"),
+        (False, source, "copy_json", lambda value, depth: value),
+        (False, scalars, "is_detached", lambda value: False),
+    ],
+    ids=["zone", "nested patch", "NaN", "shared list", "enum member"],
+)
+def test_the_comparison_finds_a_deliberate_bug(monkeypatch, in_model, target, name, bug):
+    monkeypatch.setattr(target, name, bug)
+    assert any(operator.ne(*compare(seed, in_model)) for seed in range(2000))
+
+
+class Said(pydantic.BaseModel):
+    kind: Literal["said"] = "said"
+    text: str = pydantic.Field(min_length=1)
+    at: datetime = NOON
+    cost: float = 0
+    labels: set[str] = set()
+    span: tuple[int, datetime] = (0, NOON)
+
+    @pydantic.field_validator("text")
+    @classmethod
+    def exclaim(cls, text):
+        return text + "!"
+
+
+class Called(pydantic.BaseModel):
+    kind: Literal[State.NEW] = State.NEW
+    arguments: dict[str, Any] = pydantic.Field(default_factory=dict)
+    parts: list[Annotated["Said | Called", pydantic.Field(discriminator="kind")]] = []
+
+
+@dataclasses.dataclass(frozen=True)
+class Tree:
+    state: State
+    at: datetime | None
+    children: "list[Tree]"
+
+
+SAID = Said(text="a", at=NOON.astimezone(BERLIN), labels={"b", "a"})
+CALLED = Called(arguments={"a": [1.5]}, parts=[SAID, Called()])
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Called, CALLED),
+        (list[Said | Called], [SAID, CALLED]),
+        (dict[str, Said | None], {"a": SAID, "b": None}),
+        (Tree, Tree(State.NEW, NOON, [Tree(State.PAID, None, [])])),
+        (dict, {"a": [{"b": 1.5}]}),
+    ],
+)
+def test_common_values_have_a_snapshot_that_equals_their_decoding(annotation, value):
+    codec = codec_for(annotation, where="value")
+    data, copied = codec.snapshot(value)
+    assert copied == value
+    assert shown(copied) == shown(codec.decode(data))
+
+
+def test_attrs_fields_in_another_order_take_the_general_path():
+    cls = attrs.make_class("Pair", {name: attrs.field(type=int) for name in "ab"})
+    codec, value = codec_for(cls, where="value"), cls(1, 2)
+    assert codec.snapshot(value) == (b'{"a":1,"b":2}', value)
+    value.a = vars(value).pop("a")
+    assert codec.snapshot(value) is None
+
+
+def test_a_part_that_occurs_twice_without_annotation_stays_one_object():
+    part = []
+    _, (copied,), _ = step_signature(lambda value: None).snapshot_call(([part, part],), {})
+    assert copied[0] is copied[1] is not part
