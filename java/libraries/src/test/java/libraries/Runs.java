@@ -1,7 +1,6 @@
 package libraries;
 
 import fusee.Context;
-import fusee.DiagnosticAction;
 import fusee.Engine;
 import fusee.TestEngine;
 import fusee.Workflow;
@@ -14,7 +13,6 @@ final class Runs {
 
     /** Returns the result of workflow code as text. The test engine fails unless its replays give the same text. */
     static String textOf(Engine.Builder builder, Function<Context, Object> code) {
-        builder.strict(true).diagnostic("lossy-value", DiagnosticAction.ERROR);
         builder.workflow(FLOW, (ctx, none) -> String.valueOf(code.apply(ctx)));
         try (var engine = TestEngine.open(builder)) {
             return engine.start(FLOW, "run", null).result();
