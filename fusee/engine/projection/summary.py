@@ -148,7 +148,7 @@ class Summary(msgspec.Struct, omit_defaults=True):
             case Encrypted():
                 return
             case AttemptFailed(position, attempt) if position in self.steps:
-                problem = Problem(self.steps[position], attempt + 1, _error_of(values.failure))
+                problem = Problem(self.steps[position], attempt + 1, _error_of(record.failure))
                 self.retries[position] = problem, record.due_us
             case CompletionStarted() | StepDropped():
                 self.steps.pop(record.position, None)

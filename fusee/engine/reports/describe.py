@@ -472,7 +472,7 @@ def failed_attempt(
 ) -> FailedAttempt:
     """Return an attempt that is retried, or the one whose failure is its operation's outcome."""
     if isinstance(record, AttemptFailed):
-        payload, retry_at = values.failure, instant(record.due_us)
+        payload, retry_at = record.failure, instant(record.due_us)
     else:
         payload, retry_at = record.payload, None
     error, at = shortened(failure_text(payload), error_chars_max), instant(record.at_us)

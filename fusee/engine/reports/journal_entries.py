@@ -59,7 +59,7 @@ def fill_journal(
     records = list(chain.from_iterable(turns))
     yield from _fill_entries(entries, records, full_inputs=full_inputs)
     failed = [
-        (record.position, values.failure if isinstance(record, AttemptFailed) else record.payload)
+        (record.position, record.failure if isinstance(record, AttemptFailed) else record.payload)
         for record in records
         if type(record) is AttemptFailed
         or (type(record) is Completed and record.outcome == Outcome.FAILURE)
@@ -101,7 +101,7 @@ def _fill_entries(
             case Delivered():
                 delivered.add(record.position)
             case AttemptFailed():
-                errors.setdefault(record.position, []).append(failure_text(values.failure))
+                errors.setdefault(record.position, []).append(failure_text(record.failure))
             case SignalReceived():
                 signals[record.number] = record
             case _:

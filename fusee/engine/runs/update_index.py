@@ -179,7 +179,7 @@ class UpdateIndex:
         elif type(record) is UpdateRefused:
             entry = self.waiting.pop(record.update_id, None)
             if entry is not None:
-                entry.stage, entry.outcome = UpdateStage.REFUSED, values.failure
+                entry.stage, entry.outcome = UpdateStage.REFUSED, record.failure
         return entry
 
 
