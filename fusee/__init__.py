@@ -4,128 +4,124 @@ Workflows are ordinary `async def` functions; a log next to the process makes ea
 step's result durable before the next step's function may run.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.version import __version__ as __version__
-
-if TYPE_CHECKING:
-    from fusee.base.errors import (
-        AcknowledgedDataLost,
-        AlreadyFinished,
-        AlreadyRunning,
-        Backlogged,
-        BadQuery,
-        ChildLimitExceeded,
-        CodeError,
-        CompletionClosed,
-        CompletionFailed,
-        CompletionNotFound,
-        ConfigError,
-        DecodeError,
-        DirectoryLocked,
-        DirectoryRefused,
-        EncodeError,
-        EngineError,
-        EngineStopped,
-        ForkedEngine,
-        FuseeError,
-        HeartbeatTimeout,
-        IllegalInWorkflow,
-        KeyMissing,
-        MessageError,
-        NonDeterminism,
-        NonRetryable,
-        NoQuorum,
-        NotInitialised,
-        NotPrimary,
-        OutcomeUnknown,
-        Overloaded,
-        PayloadError,
-        PayloadMismatch,
-        PayloadTooLarge,
-        PendingAtContinue,
-        PoolTimeout,
-        QueryFailed,
-        ReadOnlyViolation,
-        Reject,
-        ReservedId,
-        ResetNotConfirmed,
-        ResetRefused,
-        RetriesExhausted,
-        RetryAfter,
-        RunHeld,
-        RunNotFound,
-        RunStoreDamaged,
-        ScheduleNotFound,
-        StartError,
-        StepCancelled,
-        StepError,
-        StepFailed,
-        StepInterrupted,
-        StepTimeout,
-        StepWorkerLost,
-        StillRunning,
-        StorageFull,
-        StreamLimitExceeded,
-        UnknownHandler,
-        UnknownLimit,
-        UnknownQueue,
-        UnknownWorkflow,
-        UpdateFailed,
-        UpdateRejected,
-        UpgradeRequired,
-        WorkflowCancelled,
-        WorkflowError,
-        WorkflowFailed,
-        WorkflowFinished,
-        WorkflowTerminated,
-        WorkflowTimedOut,
-    )
-    from fusee.client.actor import acting_as
-    from fusee.embed.engine import Engine
-    from fusee.embed.queues import Queues, SyncQueues
-    from fusee.embed.run_handle import Run, SignalDropped
-    from fusee.embed.schedules import Schedules, SyncSchedules
-    from fusee.embed.streams import StreamItem, StreamReader, StreamRestart, SyncStreamReader
-    from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
-    from fusee.embed.update_handle import UpdateHandle
-    from fusee.engine.projection.summary import OpenState
-    from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
-    from fusee.engine.reports.list_types import BulkResult, QueueInfo
-    from fusee.engine.steps.permits import LimitInfo
-    from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import (
-        BackupConfig,
-        ClusterConfig,
-        EngineConfig,
-        ServerConfig,
-        WebConfig,
-        WorkerConfig,
-    )
-    from fusee.sdk.context import Context, current_context
-    from fusee.sdk.current import InterceptedStep, StepContext, current_step
-    from fusee.sdk.interceptors import InterceptedRun, InterceptedStart, Interceptor
-    from fusee.sdk.limits import Limit, RateLimit
-    from fusee.sdk.messages import Query, Signal, Update
-    from fusee.sdk.op import Op
-    from fusee.sdk.ops.children import Child
-    from fusee.sdk.ops.completion import Answer, Completion
-    from fusee.sdk.ops.search import SearchKey
-    from fusee.sdk.ops.updates import UpdateHandler
-    from fusee.sdk.queues import Queue
-    from fusee.sdk.retry import Retry
-    from fusee.sdk.schedules.calendar import At, Cron, Every
-    from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
-    from fusee.sdk.schedules.scheduled_start import ScheduledStart
-    from fusee.sdk.step import remote_step, step
-    from fusee.sdk.streams import Stream
-    from fusee.sdk.workflow import Workflow, workflow
-    from fusee.values.codec.payload import register_type
-    from fusee.values.failure.encode import is_error
-    from fusee.values.failure.old_names import alias_error
-    from fusee.values.failure.snapshot import Snapshot
+lazy from fusee.base.errors import (
+    AcknowledgedDataLost,
+    AlreadyFinished,
+    AlreadyRunning,
+    Backlogged,
+    BadQuery,
+    ChildLimitExceeded,
+    CodeError,
+    CompletionClosed,
+    CompletionFailed,
+    CompletionNotFound,
+    ConfigError,
+    DecodeError,
+    DirectoryLocked,
+    DirectoryRefused,
+    EncodeError,
+    EngineError,
+    EngineStopped,
+    ForkedEngine,
+    FuseeError,
+    HeartbeatTimeout,
+    IllegalInWorkflow,
+    KeyMissing,
+    MessageError,
+    NonDeterminism,
+    NonRetryable,
+    NoQuorum,
+    NotInitialised,
+    NotPrimary,
+    OutcomeUnknown,
+    Overloaded,
+    PayloadError,
+    PayloadMismatch,
+    PayloadTooLarge,
+    PendingAtContinue,
+    PoolTimeout,
+    QueryFailed,
+    ReadOnlyViolation,
+    Reject,
+    ReservedId,
+    ResetNotConfirmed,
+    ResetRefused,
+    RetriesExhausted,
+    RetryAfter,
+    RunHeld,
+    RunNotFound,
+    RunStoreDamaged,
+    ScheduleNotFound,
+    StartError,
+    StepCancelled,
+    StepError,
+    StepFailed,
+    StepInterrupted,
+    StepTimeout,
+    StepWorkerLost,
+    StillRunning,
+    StorageFull,
+    StreamLimitExceeded,
+    UnknownHandler,
+    UnknownLimit,
+    UnknownQueue,
+    UnknownWorkflow,
+    UpdateFailed,
+    UpdateRejected,
+    UpgradeRequired,
+    WorkflowCancelled,
+    WorkflowError,
+    WorkflowFailed,
+    WorkflowFinished,
+    WorkflowTerminated,
+    WorkflowTimedOut,
+)
+lazy from fusee.client.actor import acting_as
+lazy from fusee.embed.engine import Engine
+lazy from fusee.embed.queues import Queues, SyncQueues
+lazy from fusee.embed.run_handle import Run, SignalDropped
+lazy from fusee.embed.schedules import Schedules, SyncSchedules
+lazy from fusee.embed.streams import StreamItem, StreamReader, StreamRestart, SyncStreamReader
+lazy from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
+lazy from fusee.embed.update_handle import UpdateHandle
+lazy from fusee.engine.projection.summary import OpenState
+lazy from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
+lazy from fusee.engine.reports.list_types import BulkResult, QueueInfo
+lazy from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.runtime.cluster import Cluster
+lazy from fusee.runtime.config import (
+    BackupConfig,
+    ClusterConfig,
+    EngineConfig,
+    ServerConfig,
+    WebConfig,
+    WorkerConfig,
+)
+lazy from fusee.sdk.context import Context, current_context
+lazy from fusee.sdk.current import InterceptedStep, StepContext, current_step
+lazy from fusee.sdk.interceptors import InterceptedRun, InterceptedStart, Interceptor
+lazy from fusee.sdk.limits import Limit, RateLimit
+lazy from fusee.sdk.messages import Query, Signal, Update
+lazy from fusee.sdk.op import Op
+lazy from fusee.sdk.ops.children import Child
+lazy from fusee.sdk.ops.completion import Answer, Completion
+lazy from fusee.sdk.ops.search import SearchKey
+lazy from fusee.sdk.ops.updates import UpdateHandler
+lazy from fusee.sdk.queues import Queue
+lazy from fusee.sdk.retry import Retry
+lazy from fusee.sdk.schedules.calendar import At, Cron, Every
+lazy from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+lazy from fusee.sdk.schedules.scheduled_start import ScheduledStart
+lazy from fusee.sdk.step import remote_step, step
+lazy from fusee.sdk.streams import Stream
+lazy from fusee.sdk.workflow import Workflow, workflow
+lazy from fusee.values.codec.payload import register_type
+lazy from fusee.values.failure.encode import is_error
+lazy from fusee.values.failure.old_names import alias_error
+lazy from fusee.values.failure.snapshot import Snapshot
 
 __all__ = [
     "AcknowledgedDataLost",
@@ -266,82 +262,33 @@ __all__ = [
     "workflow",
 ]
 
-_HOMES = {
-    "fusee.client.actor": ("acting_as",),
-    "fusee.runtime.cluster": ("Cluster",),
-    "fusee.embed.engine": ("Engine",),
-    "fusee.embed.run_handle": ("Run", "SignalDropped"),
-    "fusee.embed.streams": ("StreamItem", "StreamReader", "StreamRestart", "SyncStreamReader"),
-    "fusee.embed.sync": ("SyncEngine", "SyncRun", "SyncUpdateHandle"),
-    "fusee.embed.update_handle": ("UpdateHandle",),
-    "fusee.engine.projection.summary": ("OpenState",),
-    "fusee.engine.reports.describe": ("JournalEntry", "RunInfo", "RunStatus"),
-    "fusee.engine.reports.list_types": (
-        "QueueInfo",
-        "BulkResult",
-    ),
-    "fusee.values.failure.encode": ("is_error",),
-    "fusee.values.failure.old_names": ("alias_error",),
-    "fusee.values.codec.payload": ("register_type",),
-    "fusee.values.failure.snapshot": ("Snapshot",),
-    "fusee.runtime.config": (
-        "BackupConfig",
-        "ClusterConfig",
-        "EngineConfig",
-        "ServerConfig",
-        "WebConfig",
-        "WorkerConfig",
-    ),
-    "fusee.sdk.context": ("Context", "current_context"),
-    "fusee.sdk.current": ("InterceptedStep", "StepContext", "current_step"),
-    "fusee.sdk.interceptors": ("InterceptedRun", "InterceptedStart", "Interceptor"),
-    "fusee.sdk.messages": ("Query", "Signal", "Update"),
-    "fusee.sdk.ops.updates": ("UpdateHandler",),
-    "fusee.sdk.op": ("Op",),
-    "fusee.sdk.limits": ("Limit", "RateLimit"),
-    "fusee.engine.steps.permits": ("LimitInfo",),
-    "fusee.sdk.queues": ("Queue",),
-    "fusee.embed.queues": ("Queues", "SyncQueues"),
-    "fusee.sdk.ops.children": ("Child",),
-    "fusee.sdk.ops.completion": ("Answer", "Completion"),
-    "fusee.sdk.retry": ("Retry",),
-    "fusee.sdk.ops.search": ("SearchKey",),
-    "fusee.embed.schedules": ("Schedules", "SyncSchedules"),
-    "fusee.sdk.schedules.calendar": ("At", "Cron", "Every"),
-    "fusee.sdk.schedules.messages": ("ScheduleInfo", "ScheduleListRow"),
-    "fusee.sdk.schedules.scheduled_start": ("ScheduledStart",),
-    "fusee.sdk.step": ("remote_step", "step"),
-    "fusee.sdk.streams": ("Stream",),
-    "fusee.sdk.workflow": ("Workflow", "workflow"),
-}
-_HOME_OF = {name: home for home, names in _HOMES.items() for name in names}
+_UNLOADED = {name: globals().pop(name) for name in __all__}
+"""The lazy imports. `__getattr__` resolves them, so that it can pause the garbage collector."""
 
 
 def __getattr__(name: str) -> Any:
     """Load a public name when it is first used: importing fusee alone costs nothing more."""
     if name not in __all__:
         raise AttributeError(f"module 'fusee' has no attribute {name!r}")
-    home = _import_without_collections(_HOME_OF.get(name, "fusee.base.errors"))
-    value = globals()[name] = getattr(home, name)
+    value = globals()[name] = _load_without_collections(name)
     return value
 
 
-def _import_without_collections(name: str) -> object:
-    """Import a module. Its objects last, so the garbage collector would scan them in vain."""
+def _load_without_collections(name: str) -> object:
+    """Import the module of a name. Its objects last, so the collector would scan them in vain."""
     import gc
-    import importlib
 
     if not gc.isenabled():
-        return importlib.import_module(name)
+        return _UNLOADED[name].resolve()
     gc.disable()
     try:
-        module = importlib.import_module(name)
+        value = _UNLOADED[name].resolve()
         # These two calls move all objects to the oldest generation without a scan. They would also
         # undo the application's own `gc.freeze()`.
         if gc.get_count()[0] > gc.get_threshold()[0] and not gc.get_freeze_count():
             gc.freeze()
             gc.unfreeze()
-        return module
+        return value
     finally:
         gc.enable()
 

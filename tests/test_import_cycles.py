@@ -1,4 +1,4 @@
-"""The modules of these packages import each other without cycles, type-only imports included."""
+"""The modules of these packages import each other without cycles, lazy imports included."""
 
 import ast
 from graphlib import CycleError, TopologicalSorter
@@ -76,18 +76,16 @@ def test_a_package_has_no_import_cycle(package):
 def test_only_the_listed_annotations_form_cycles_in_the_sdk():
     sources = sources_of("sdk")
     for target, users in SDK_BACK_REFERENCES.items():
-        line = f"from fusee.sdk.{target} import {target.title()}"
+        line = f"lazy from fusee.sdk.{target} import {target.title()}"
         for name in (f"fusee.sdk.{user}" for user in users):
-            tree = ast.parse(sources[name])
-            (block,) = (one for one in tree.body if ast.unparse(one).startswith("if TYPE_CHECKING"))
-            block.body[[ast.unparse(one) for one in block.body].index(line)] = ast.Pass()
-            sources[name] = ast.unparse(tree)
+            assert f"{line}\n" in sources[name]
+            sources[name] = sources[name].replace(f"{line}\n", "")
 
     check_no_cycle(sources)
 
 
-def test_a_type_only_import_from_core_to_its_users_is_a_cycle():
+def test_a_lazy_import_from_core_to_its_users_is_a_cycle():
     sources = sources_of("engine")
-    sources["fusee.engine.core"] += "if TYPE_CHECKING:\n    from fusee.engine import roles\n"
+    sources["fusee.engine.core"] += "lazy from fusee.engine import roles\n"
     with pytest.raises(CycleError):
         check_no_cycle(sources)

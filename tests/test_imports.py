@@ -68,7 +68,7 @@ def test_a_public_name_loads_only_its_own_home() -> None:
 
 
 def test_import_fusee_loads_only_its_version_and_the_typing_module() -> None:
-    needed = modules_loaded_by("import __future__, importlib, typing")
+    needed = modules_loaded_by("import os, typing")
 
     added = modules_loaded_by("import fusee") - needed
 

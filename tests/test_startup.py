@@ -4,13 +4,13 @@ import json
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
 
 import fusee
 from fusee.base.limits import KIB
-from fusee.runtime.late_imports import LATE_MODULES
 
 pytestmark = pytest.mark.real
 
@@ -60,7 +60,6 @@ async def main():
             writer.write(b"This is not a frame.")
             assert b"not a frame" in await reader.read()
             writer.close()
-            sys.modules["fusee.runtime.late_imports"].import_late_modules()
     print(json.dumps([sorted(opened), sorted(before), sorted(sys.modules)]))
 
 asyncio.run(main())
@@ -138,6 +137,13 @@ FOR_NEITHER = (
     "fusee.wire.session",
     "fusee.worker",
 )
+LATE_MODULES = (
+    "fusee.client.bulk",
+    "fusee.runtime.admin_target",
+    "fusee.sdk.streams",
+    "fusee.values.codec.model_snapshots",
+)
+"""Some of the modules that the requests of `PROGRAM` are the first to need."""
 NOT_FOR_A_RESULT = (
     *FOR_NEITHER,
     *LATE_MODULES,
@@ -224,13 +230,6 @@ def test_a_list_imports_only_what_it_needs(first_run):
     assert within(NOT_FOR_A_LIST, json.loads(modules)) == []
 
 
-def test_requests_import_the_late_modules_and_nothing_else_of_fusee(tmp_path):
-    _, before, after = json.loads(lines_of(PROGRAM, tmp_path / "d", "pass")[-1])
-
-    packages = {name.rpartition(".")[0] for name in LATE_MODULES}
-    assert within(["fusee"], set(after) - set(before) - packages) == sorted(LATE_MODULES)
-
-
 @pytest.mark.parametrize("deploy", DEPLOYS)
 def test_requests_work_after_a_deploy_has_replaced_the_package(tmp_path, deploy):
     # Other processes write compiled modules meanwhile, under names that come and go.
@@ -245,7 +244,9 @@ def test_requests_work_after_a_deploy_has_replaced_the_package(tmp_path, deploy)
 
 
 def test_an_engine_imports_a_late_module_at_once_if_it_cannot_read_the_source(tmp_path):
-    program = f"import fusee.runtime.late_imports as late; late._ROOT = {str(tmp_path)!r}{PROGRAM}"
+    with zipfile.PyZipFile(tmp_path / "app.zip", "w") as archive:
+        archive.writepy(Path(fusee.__file__).parent)
+    program = f"import sys; sys.path.insert(0, {archive.filename!r}){PROGRAM}"
 
     opened, _, _ = json.loads(lines_of(program, tmp_path / "d")[-1])
 

@@ -4,21 +4,14 @@ A command that has the key encrypts its request, and gets an encrypted answer. A
 key can make only the calls that need none, and sees no data of the runs.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.admin import messages
-from fusee.admin.messages import EncryptedMessage, Refusal, RefusalKind
+from fusee.admin.messages import Answer, EncryptedMessage, Refusal, RefusalKind, Request
 from fusee.api import encryption
 from fusee.base.errors import DecodeError
 from fusee.wire.frame import BadFrame
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.admin.messages import Answer, Request
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.record.encryption.cipher import Cipher
 
 _KEYLESS_MESSAGES = (
     messages.AskCount,

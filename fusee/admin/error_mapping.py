@@ -1,7 +1,5 @@
 """Map exceptions to the refusal kinds that are sent to commands."""
 
-from __future__ import annotations
-
 from fusee.admin.messages import Refusal, RefusalKind
 from fusee.base.errors import (
     AlreadyFinished,

@@ -1,16 +1,14 @@
 """Answer an operator's requests about runs, from `owner.sock` or from the network."""
 
-from __future__ import annotations
-
 import asyncio
 import os
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from msgspec.structs import astuple
 
 from fusee.admin import messages
 from fusee.admin.error_mapping import refusal_of
-from fusee.admin.messages import Refusal, RefusalKind
+from fusee.admin.messages import Answer, OwnerInfo, Refusal, RefusalKind, Request
 from fusee.admin.run_tree import tree_of
 from fusee.api import requests
 from fusee.api.encryption import decrypt_call, encrypt_reply, without_key
@@ -21,10 +19,7 @@ from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import RunStatus
 from fusee.wire.frame import BadFrame
-
-if TYPE_CHECKING:
-    from fusee.admin.messages import Answer, OwnerInfo, Request
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
 LOGGER = logger("fusee.admin")
@@ -72,6 +67,14 @@ class AdminTarget(Caller, Protocol):
 
     def trim_log(self, request: messages.TrimLog) -> messages.Progress:
         """Begin a full trim of this process's log, or report how far that has come."""
+        ...
+
+
+class CommandTarget(AdminTarget, Protocol):
+    """Answers the `fusee` command."""
+
+    async def answer(self, body: bytes) -> bytes:
+        """Answer an encoded request that has come over the network."""
         ...
 
 

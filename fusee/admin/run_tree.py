@@ -1,18 +1,11 @@
 """Implement `engine.tree(...)`: describe one run at a time, yielding to the loop in between."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
 
-from fusee.api.requests import ShowRequest
+from fusee.api.requests import Caller, ShowRequest
 from fusee.base.errors import RunNotFound
-from fusee.engine.reports.tree import grow
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Caller
-    from fusee.engine.reports.describe import RunInfo
-    from fusee.engine.reports.tree import RunTree
+from fusee.engine.reports.tree import RunTree, grow
+lazy from fusee.engine.reports.describe import RunInfo
 
 
 async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:

@@ -1,7 +1,5 @@
 """The primary's answer to a question about its backup."""
 
-from __future__ import annotations
-
 import msgspec
 
 

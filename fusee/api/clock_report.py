@@ -1,7 +1,5 @@
 """The answer to a `CorrectClockRequest`."""
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.engine.reports.control_info import ControlEvent

@@ -1,7 +1,5 @@
 """The types of an application's workflows and messages, as JSON Schemas."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

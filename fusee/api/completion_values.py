@@ -1,7 +1,5 @@
 """Encode the value or the error with which a client completes an operation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

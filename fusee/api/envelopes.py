@@ -12,8 +12,6 @@ A call does not name its sender, because the connection identifies it. The reque
 `fusee.api.requests`.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -3,20 +3,14 @@
 The search follows the type's JSON Schema, so it runs none of the user's validators.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, cast
 
 from fusee.api.plain_values import without_tags
 from fusee.values.codec.exact import parse_with_digits
 from fusee.values.codec.json_schema import SchemaBuilder
-from fusee.values.codec.schema_definitions import DEFINITIONS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from fusee.values.codec.plan import Plan
-    from fusee.values.codec.schema_definitions import Schema
+from fusee.values.codec.schema_definitions import DEFINITIONS, Schema
+lazy from fusee.values.codec.plan import Plan
 
 _ANY: Schema = {}
 

@@ -1,10 +1,9 @@
 """Replace the tags of Python and of TypeScript by plain JSON, for a reader without them."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 from msgspec import Raw
@@ -12,10 +11,6 @@ from msgspec import Raw
 from fusee.base.errors import DecodeError
 from fusee.values.codec.exact import KEY, parse_with_digits
 from fusee.values.codec.js_tags import for_python
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
 
 _JS_KEY = "$js"
 TAG_KEYS = (KEY, _JS_KEY)

@@ -8,12 +8,11 @@ Only the primary writes. The other replicas read the head now and then, to learn
 log they must keep. The engine never waits for a round, except briefly when it closes (AR-1).
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from threading import Event
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
@@ -26,17 +25,13 @@ from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import ARCHIVE_SEGMENT_BYTES, KIB, MIB, SHARD_COUNT
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.archive.buffer import BatchBuffer
-    from fusee.archive.client_settings import StoreAddress
-    from fusee.archive.marker import ArchiveMarker
-    from fusee.base.measurements import ArchiveMeasurements
-    from fusee.io.host.environment import Environment
-    from fusee.log.archive_hold import ArchiveHold
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.archive.buffer import BatchBuffer
+lazy from fusee.archive.client_settings import StoreAddress
+lazy from fusee.archive.marker import ArchiveMarker
+lazy from fusee.base.measurements import ArchiveMeasurements
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.log.archive_hold import ArchiveHold
+lazy from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee.backup")
 IDLE_ROUND_S = 15.0

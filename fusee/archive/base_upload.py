@@ -1,25 +1,18 @@
 """Upload a snapshot of the run store as a base."""
 
-from __future__ import annotations
-
 import sqlite3
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
 
 from fusee.archive.errors import ArchiveError
 from fusee.archive.head import Base, Position
-from fusee.archive.layout import new_base_name
+from fusee.archive.layout import Archive, new_base_name
 from fusee.base.errors import RunStoreDamaged
 from fusee.store.checkpoint.export import read_chunks
 from fusee.store.schema import USED_BYTES
 from fusee.store.validation import read_state
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from fusee.archive.layout import Archive
-    from fusee.engine.projection.fold import StoreState
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.engine.projection.fold import StoreState
+lazy from fusee.store.location import DatabaseLocation
 
 STORE_POLL_S = 0.1
 

@@ -1,19 +1,13 @@
 """The committed batches that wait for their upload."""
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import ARCHIVE_BUFFER_BYTES_MAX, ARCHIVE_SEGMENT_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from fusee.log.batch import Batch
+lazy from fusee.log.batch import Batch
 
 
 class BatchBuffer:

@@ -6,8 +6,6 @@ the configuration win over the credentials file, and that file over the environm
 has credentials, no part of them comes from the environment (AR-9).
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import tomllib

@@ -1,7 +1,5 @@
 """The errors of reading and writing an archive."""
 
-from __future__ import annotations
-
 from fusee.base.errors import EngineError
 
 

@@ -1,8 +1,6 @@
 """The head of an archive, and the points that it allows restoring to. This module does no I/O."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -10,9 +8,7 @@ from fusee.archive.errors import ArchiveError
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.format_levels import FormatLevel
-
-if TYPE_CHECKING:
-    from fusee.log.batch import Batch
+lazy from fusee.log.batch import Batch
 
 
 class Position(msgspec.Struct, frozen=True):

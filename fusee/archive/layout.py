@@ -8,29 +8,21 @@ Each object is `magic | checksum | body`. The checksum also covers the object's 
 that was copied over another one counts as altered (AR-7).
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import deque
+from collections.abc import Callable, Generator, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.archive.errors import ArchiveDamaged, ArchiveError, ArchiveNotFound, ArchiveUnavailable
-from fusee.archive.head import Head, Position
+from fusee.archive.head import Base, Head, Position
 from fusee.base.checksum import HASH_SIZE, hash128
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.log.batch import BadBatch, decode_batch
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Sequence
-
-    from fusee.archive.head import Base
-    from fusee.archive.objects import Objects, Version
-    from fusee.log.batch import Batch
+from fusee.log.batch import BadBatch, Batch, decode_batch
+lazy from fusee.archive.objects import Objects, Version
 
 PREFETCHED_MAX = 8
 """How many objects a reader downloads at a time."""

@@ -1,18 +1,12 @@
 """Remember in the data directory that an archive exists, to notice its deletion (AR-12)."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from contextlib import suppress
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.io.disk.durable_files import create_file
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from fusee.archive.client_settings import StoreAddress
+lazy from fusee.archive.client_settings import StoreAddress
 
 FILE = "backup-seen"
 

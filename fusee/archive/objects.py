@@ -4,27 +4,21 @@ Only obstore's synchronous functions are used, because its asynchronous ones can
 when the interpreter exits. Every method blocks, and releases the GIL while it waits.
 """
 
-from __future__ import annotations
-
 import os
 import re
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import unquote, urlsplit
+lazy from pathlib import Path
 
-from fusee.archive.client_settings import client_arguments
+from fusee.archive.client_settings import StoreAddress, client_arguments
 from fusee.archive.errors import ArchiveError, ArchiveNotFound, ArchiveUnavailable
 from fusee.base.checksum import hash128
 from fusee.base.errors import ConfigError
 from fusee.io.disk.directory import make_directory
 from fusee.io.disk.durable_files import UNFINISHED, begin_file, fill_file, rename_file
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping, Sequence
-    from pathlib import Path
-
-    from fusee.archive.client_settings import StoreAddress
 
 Version = dict[str, str]
 """Identifies one content of an object. S3 and Azure compare its ETag, and GCS its generation."""

@@ -1,7 +1,5 @@
 """Report the progress of a restore or a verification."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

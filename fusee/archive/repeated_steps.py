@@ -7,17 +7,17 @@ as a step. Read-only steps are left out. So are children and messages between ru
 ends go back to the same point, and the steps that they cause are listed.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from itertools import chain
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
+lazy from pathlib import Path
 
 import msgspec
 
 from fusee.archive.errors import ArchiveDamaged
 from fusee.io.disk.write_methods import sync_file
-from fusee.log.batch import DATA, sections
+from fusee.log.batch import DATA, Batch, sections
 from fusee.record.group import decode_journal, decode_records, decode_section, join_journal
 from fusee.record.kinds import (
     OP_TRAITS,
@@ -27,19 +27,13 @@ from fusee.record.kinds import (
     OpKind,
     Reset,
     Scheduled,
+    StoredRecord,
 )
 from fusee.store.rows import journals_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from pathlib import Path
-
-    from fusee.archive.head import Head, Position
-    from fusee.archive.layout import Archive
-    from fusee.archive.progress import Progress
-    from fusee.log.batch import Batch
-    from fusee.record.kinds import StoredRecord
-    from fusee.store.database import Database
+lazy from fusee.archive.head import Head, Position
+lazy from fusee.archive.layout import Archive
+lazy from fusee.archive.progress import Progress
+lazy from fusee.store.database import Database
 
 FILE = "repeated-steps.jsonl"
 """The complete list, in the restored directory."""

@@ -1,11 +1,8 @@
 """Prove that an archive can be restored."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -13,9 +10,7 @@ from fusee.archive.errors import ArchiveDamaged, ArchiveNotFound
 from fusee.archive.head import Head, RestorePoint
 from fusee.archive.progress import Progress, no_progress
 from fusee.archive.restore import Restored, restore
-
-if TYPE_CHECKING:
-    from fusee.archive.layout import Archive
+lazy from fusee.archive.layout import Archive
 
 
 class Verified(msgspec.Struct, frozen=True):

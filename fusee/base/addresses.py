@@ -1,7 +1,5 @@
 """Parse and format the network addresses of replicas and servers."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A replica with peers must never be restored from a backup. It would forget what 
 since, and the group could lose that data (RM-1).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 RESTORE_OR_REPLACE: Final = (

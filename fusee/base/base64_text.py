@@ -1,7 +1,5 @@
 """Convert between bytes and Base64 text that needs no quoting in a URL or a shell."""
 
-from __future__ import annotations
-
 from base64 import b64decode, urlsafe_b64encode
 
 _TO_STANDARD = str.maketrans("-_", "+/")

@@ -1,7 +1,5 @@
 """When the certificates that a process presents stop being valid (AD-23)."""
 
-from __future__ import annotations
-
 import msgspec
 
 

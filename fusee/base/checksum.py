@@ -4,8 +4,6 @@ A batch's checksum is also its identity on every replica and in every repair. A 
 collide within the lifetime of a busy group.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from hashlib import blake2b
 

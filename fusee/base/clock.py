@@ -1,7 +1,5 @@
 """The clock interface. Code below the `io` layer never reads the system's clock itself."""
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 FOREVER_NS: Final = 1 << 62

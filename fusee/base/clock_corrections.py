@@ -5,8 +5,6 @@ by how much group time is ahead from then on. Records and batches keep group tim
 converted where they meet users.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

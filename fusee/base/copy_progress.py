@@ -1,7 +1,5 @@
 """How far a replica has come with a copy of the run store or of the log."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

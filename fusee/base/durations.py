@@ -10,8 +10,6 @@ NaN and infinity are refused; calls that allow "no limit" take `None` for it. A 
 refused, because it means a different instant on a machine in another time zone.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from datetime import UTC, datetime, timedelta

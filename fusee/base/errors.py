@@ -16,15 +16,11 @@ raises `Reject`.
 Journals store these classes as `fusee.base.errors:Name`. Never move or rename one.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import Any
+lazy from datetime import timedelta
 
 from fusee.base.durations import seconds
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import timedelta
 
 
 class FuseeError(Exception):

@@ -4,8 +4,6 @@ These are line breaks, the control characters that terminals obey, and the marks
 direction of text.
 """
 
-from __future__ import annotations
-
 from fusee.base.patterns import lazy_pattern
 
 _BEYOND_C0 = r"\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069"

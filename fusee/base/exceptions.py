@@ -3,8 +3,6 @@
 Python itself bypasses the class in the same way to set the cause, context and traceback.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

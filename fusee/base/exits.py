@@ -6,8 +6,6 @@ signal handler is recognised by its arguments, because Python passes it the fram
 interrupted, and ordinary functions do not receive their caller's frame.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from typing import Any, cast

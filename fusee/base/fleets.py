@@ -1,13 +1,9 @@
 """What workers and operators know of the fleets of a server."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Mapping
+from typing import NamedTuple
 
 import msgspec
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 DEFAULT_FLEET = "default"
 """The fleet of the workers that name none."""

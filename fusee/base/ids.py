@@ -3,8 +3,6 @@
 docs/internals/words.md defines the terms.
 """
 
-from __future__ import annotations
-
 from typing import NewType
 
 OpNumber = NewType("OpNumber", int)

@@ -4,8 +4,6 @@
 offset in "2026-06-02+02:00" becomes two o'clock, and it reads "T14.5" as half a second after two.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A process is one or the other for its whole life, so this is no setting of an engine.
 """
 
-from __future__ import annotations
-
 _is_host = False
 
 

@@ -1,7 +1,5 @@
 """The bounds of every queue, frame, payload and retry, with assertions of their relations."""
 
-from __future__ import annotations
-
 KIB = 1024
 MIB = 1024 * KIB
 

@@ -8,13 +8,12 @@ Every warning is a diagnostic. Code that has no `Core` reports one with its logg
 finding goes to the engine whose turn or step is calling, or else to the one that was opened last.
 """
 
-from __future__ import annotations
-
 import logging
 import time
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from traceback import format_exception, print_exc
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import ref
 
 from fusee.base.diagnostics.entry import Finding
@@ -23,13 +22,6 @@ from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import ConfigError
 from fusee.base.escapes import escape_message
 from fusee.base.exits import pass_on_exit
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
-    _Adapter = logging.LoggerAdapter[logging.Logger]
-else:
-    _Adapter = logging.LoggerAdapter
 
 CODE_FIELD: Final = "fusee_code"
 """The attribute of a log record that has the code of its diagnostic."""
@@ -48,7 +40,7 @@ _definitions: dict[Finding, None] = {}
 """The findings about what this process has imported and defined. Each opening reports them."""
 
 
-class _SafeLogger(_Adapter):
+class _SafeLogger(logging.LoggerAdapter[logging.Logger]):
     def log(self, level: int, msg: object, *args: Any, **kwargs: Any) -> None:
         """Write a line; all other methods call this one."""
         try:

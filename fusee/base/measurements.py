@@ -5,18 +5,13 @@ value has one writing thread. A scrape reads the fields from another thread with
 of its values may be a moment apart. `fusee.admin.metrics.work` gives them their names.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.base.store_usage import StoreUsage
-    from fusee.base.worker_report import WorkerReport
+lazy from fusee.base.store_usage import StoreUsage
+lazy from fusee.base.worker_report import WorkerReport
 
 FAST_S = tuple(8e-6 * 2**power for power in range(21))
 """Bucket bounds from 8 µs to 8.4 s."""

@@ -4,8 +4,6 @@ Every entry point checks them before anything is appended. An empty ID in the lo
 again and again, each time under a new ID.
 """
 
-from __future__ import annotations
-
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, ORDINAL_MAX, REASON_CHARS_MAX
 from fusee.base.patterns import lazy_pattern
 

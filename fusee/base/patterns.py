@@ -4,8 +4,6 @@ Compiling a long pattern takes as long as importing several modules, and most pr
 the patterns for errors or for unusual input.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, cast
 

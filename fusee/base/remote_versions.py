@@ -1,15 +1,9 @@
 """The workflow versions that other workers of a server have, and that this engine lacks (SV-18)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.base.version_order import follows, in_order
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.base.fleets import FleetView
+lazy from fusee.base.fleets import FleetView
 
 
 class RemoteVersions:

@@ -1,13 +1,8 @@
 """What the replicas of a group tell each other about their configuration (AD-21)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Collection
 
 import msgspec
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
 
 NOT_SET = "not set"
 MODE = "mode"

@@ -1,7 +1,5 @@
 """How much space a run store takes, and how much a compaction needs."""
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES

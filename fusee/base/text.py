@@ -1,7 +1,5 @@
 """Decode the files that people edit, however their editor has saved them."""
 
-from __future__ import annotations
-
 import codecs
 
 from fusee.base.patterns import lazy_pattern

@@ -4,16 +4,11 @@ Two versions are compared part by part. Numbers compare as numbers, and a releas
 pre-releases. If they first differ in other text, such as a commit hash, neither follows the other.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterable
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 from fusee.base.patterns import lazy_pattern
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 _Part = tuple[int, int] | str
 """A rank and a number, or text that has no order."""

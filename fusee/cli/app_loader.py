@@ -1,7 +1,5 @@
 """Load the workflows that a `MODULE:ATTR` argument names."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import sys
@@ -9,16 +7,14 @@ import traceback
 from collections.abc import Iterable
 from operator import attrgetter
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.sdk.registry import chain_of
 from fusee.sdk.workflow import Workflow
-
-if TYPE_CHECKING:
-    from fusee.sdk.interceptors import Interceptor
+lazy from fusee.sdk.interceptors import Interceptor
 
 _FORM = "name it as MODULE:ATTR, for example shop.app:workflows"
 _INTERCEPTOR_FORM = "name it as MODULE:ATTR, for example shop.app:interceptors"

@@ -1,21 +1,14 @@
 """`fusee calls`: list the calls that a server has stored, and retry or discard them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import click
 
-from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
+from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest, Request
 from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option, reason_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv, timestamp
 from fusee.cli.target.caller import Target, target_options
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
-    from fusee.engine.stored_calls import StoredCallInfo
+lazy from fusee.engine.stored_calls import StoredCallInfo
 
 _HEADER = ("NUMBER", "TIME", "ID", "KIND", "NAME", "ERROR")
 _numbers = click.argument("numbers", nargs=-1, required=True, type=click.IntRange(1, ORDINAL_MAX))

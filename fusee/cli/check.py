@@ -1,7 +1,5 @@
 """`fusee check`: find mistakes in workflow code without running it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,8 +1,6 @@
 """`fusee completion`: complete or fail an operation by its token, or send its heartbeat."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Any
 
 import click
 import msgspec
@@ -15,9 +13,6 @@ from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.record.completion_token import parse_token
 from fusee.sdk.current import encode_details
-
-if TYPE_CHECKING:
-    from typing import Any
 
 _REPEAT = "repeat the same command; it takes effect only once"
 

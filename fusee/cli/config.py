@@ -1,13 +1,11 @@
 """`fusee config check`, `show` and `schema`."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
 import time
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
@@ -18,14 +16,11 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of, resolve_cipher
 from fusee.io.net.tls import TlsRefused
-from fusee.runtime.cluster import certificate_mismatch
+from fusee.runtime.cluster import Cluster, certificate_mismatch
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
-from fusee.runtime.config_loader import DEFAULT_ORIGIN
+from fusee.runtime.config_loader import DEFAULT_ORIGIN, LoadedConfig
 from fusee.values.codec import native
-
-if TYPE_CHECKING:
-    from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config_loader import LoadedConfig
+lazy from fusee.server.server import load_tls
 
 EXPIRY_WARNING_DAYS = 14
 
@@ -52,8 +47,6 @@ def check() -> None:
         check_installed()
     cluster = cluster_of(loaded)
     if loaded.config.server.listen is not None:
-        from fusee.server.server import load_tls  # Most configurations have no server.
-
         load_tls(loaded.config.server, cluster)
     role = "a standalone engine"
     if cluster is not None:

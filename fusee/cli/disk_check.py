@@ -1,7 +1,5 @@
 """`fusee disk-check`: measure the flush latency of a disk."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """The exit codes, and the mapping from errors to them. See docs/reference/cli.md."""
 
-from __future__ import annotations
-
 import errno
 from enum import IntEnum
 

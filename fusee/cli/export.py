@@ -1,7 +1,5 @@
 """`fusee export`: copy a sample of journals, to replay them against new code."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

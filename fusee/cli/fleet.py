@@ -1,19 +1,12 @@
 """`fusee fleet`: list the fleets of a server, move a workflow between them, or retire one."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import click
 
-from fusee.api.requests import ChangeFleetRequest, ListFleetsRequest
+from fusee.api.requests import ChangeFleetRequest, ListFleetsRequest, Request
 from fusee.cli.cluster.fleet_output import print_fleets
 from fusee.cli.options import output_option, reason_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, visible
 from fusee.cli.target.caller import Target, target_options
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
 
 
 @click.group()

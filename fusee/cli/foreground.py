@@ -3,23 +3,16 @@
 A process that a step forks gets Python's default signal handlers.
 """
 
-from __future__ import annotations
-
 import asyncio
-from contextlib import nullcontext
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
 
 import click
 
 from fusee.base.errors import EngineError
 from fusee.cli.stop_requests import StopRequests
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-    from contextlib import AbstractAsyncContextManager
-
-    from fusee.embed.engine import Engine
-    from fusee.server import Server
+lazy from fusee.embed.engine import Engine
+lazy from fusee.server import Server
 
 
 async def run_until_stopped(

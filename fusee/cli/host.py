@@ -1,7 +1,5 @@
 """`fusee host`: the engine of a program in another language."""
 
-from __future__ import annotations
-
 import logging
 import os
 import stat

@@ -1,18 +1,14 @@
 """Give commands the configuration of this host, so that they need no flags there."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from fusee.base.errors import ConfigError
-
-if TYPE_CHECKING:
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.config_loader import LoadedConfig
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.config_loader import LoadedConfig, load_config
 
 _FILE = "fusee.config_file"
 _DEFAULTS = "fusee.config_defaults"
@@ -42,9 +38,6 @@ def named_config_file() -> Path | None:
 
 def loaded_config(*, for_client: bool = False) -> LoadedConfig:
     """Read the configuration of the running command. Raises `ConfigError`."""
-    # Imported here, because a command that gets everything from flags does not need it.
-    from fusee.runtime.config_loader import load_config
-
     return load_config(named_config_file(), for_client=for_client)
 
 
@@ -55,8 +48,6 @@ def config_defaults() -> EngineConfig:
     can still reach a group with flags. `cluster.me` is empty on a host that shares the group's file
     without saying which replica it is.
     """
-    from fusee.runtime.config import EngineConfig
-
     meta: dict[str, Any] = click.get_current_context().meta
     if _DEFAULTS not in meta:
         try:

@@ -3,19 +3,16 @@
 The module that reads keys is imported only if there is a key file, so that commands start sooner.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from fusee.base.errors import ConfigError
 from fusee.cli.host_config import config_defaults
 from fusee.cli.output import print_warning
-
-if TYPE_CHECKING:
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.io.encryption.keys import cipher_of, read_key_file
+lazy from fusee.record.encryption.cipher import Cipher
 
 _FILE = "fusee.key_file"
 _KEYS = "fusee.keys"
@@ -67,12 +64,8 @@ def command_cipher() -> Cipher | None:
     keys = command_keys()
     if not keys:
         return None
-    from fusee.io.encryption.keys import cipher_of
-
     return cipher_of(keys)
 
 
 def _read_keys(path: Path) -> list[bytes]:
-    from fusee.io.encryption.keys import read_key_file
-
     return read_key_file(path)

@@ -1,10 +1,8 @@
 """`fusee keys`: make, rotate and list the keys of payload encryption."""
 
-from __future__ import annotations
-
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,9 +13,6 @@ from fusee.io.encryption.key_file import activate_key, add_key
 from fusee.io.encryption.key_ids import id_of_key
 from fusee.io.encryption.keys import read_key_file
 from fusee.offline.key_usage import read_key_usage
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
 
 file_argument = click.argument("path", metavar="FILE", type=click.Path(path_type=Path))
 

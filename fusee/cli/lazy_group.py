@@ -1,7 +1,5 @@
 """A command group that imports only the subcommand that runs."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 from collections.abc import Iterator, Mapping

@@ -1,13 +1,10 @@
 """`fusee limit`: list the concurrency limits and rate limits of an engine, and change them."""
 
-from __future__ import annotations
-
 import uuid
-from typing import TYPE_CHECKING
 
 import click
 
-from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
+from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest, Request
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.cli.options import NAME, output_option, reason_option
 from fusee.cli.output import (
@@ -22,10 +19,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.target.caller import Target, target_options
 from fusee.embed.limits import change_request
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
-    from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.engine.steps.permits import LimitInfo
 
 _HEADER = (
     "NAME",

@@ -1,19 +1,13 @@
 """`fusee log inspect`: list a directory's log segments and check their integrity."""
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
-from fusee.offline.inspect_log import LogUnreadable, inspect_log
-
-if TYPE_CHECKING:
-    from fusee.offline.inspect_log import LogFacts
+from fusee.offline.inspect_log import LogFacts, LogUnreadable, inspect_log
 
 
 @click.group("log")

@@ -1,17 +1,15 @@
 """`fusee node`: commands for one replica, usually the one on this host."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
-from fusee.admin.plans.failover import FailoverRefused, plan_failover
-from fusee.admin.status.candidates import loss_of
+from fusee.admin.plans.failover import FailoverPlan, FailoverRefused, plan_failover
+from fusee.admin.status.candidates import LossImpact, loss_of
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.cluster.status_output import document_of, print_replicas
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -24,12 +22,7 @@ from fusee.cli.target.group import (
     require_initialised,
     unknown_replica_failure,
 )
-
-if TYPE_CHECKING:
-    from fusee.admin.plans.failover import FailoverPlan
-    from fusee.admin.status.candidates import LossImpact
-    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
-
+lazy from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 _AGAIN_S = 0.05
 

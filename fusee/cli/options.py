@@ -1,7 +1,5 @@
 """Options that commands share."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable
@@ -17,6 +15,9 @@ from fusee.base.names import check_id, check_name, check_reason
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import configured_directory
 from fusee.cli.output import FORMATS, TABLE
+lazy from fusee.client.actor import acting_as, process_user
+lazy from fusee.log import superblock
+lazy from fusee.wire.worker_messages import SERVER_SOCKET_FILE
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -78,10 +79,6 @@ def _refuse_url(text: str) -> NoReturn:
 
 def _directory_of_socket(text: str) -> Path | None:
     """Return the data directory that holds the socket of a URL; None for any other URL."""
-    # Imported here, because most commands are given no URL.
-    from fusee.log import superblock
-    from fusee.wire.worker_messages import SERVER_SOCKET_FILE
-
     try:
         url = parse_server_url(text)
     except ValueError:
@@ -207,8 +204,6 @@ def reason_option[F: Callable[..., Any]](command: F) -> F:
 
     def use(ctx: click.Context, param: click.Parameter, reason: str) -> None:
         if reason:
-            from fusee.client.actor import acting_as, process_user  # A late import (LI-1).
-
             ctx.with_resource(acting_as(process_user(), reason))
 
     text = "Why; the engine records or logs it with your user name."

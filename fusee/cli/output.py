@@ -5,24 +5,18 @@ the right without widening the column. Payloads and names come from users, so co
 escaped before they reach a terminal.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import unicodedata
-from datetime import UTC
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Sequence
+from datetime import UTC, datetime
+from typing import Any
 
 import click
 import msgspec
 
 from fusee.base.escapes import escape_json
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-    from datetime import datetime
-
-    from fusee.engine.reports.control_info import ControlEvent
+lazy from fusee.engine.reports.control_info import ControlEvent
 
 TABLE, JSON, TSV = "table", "json", "tsv"
 FORMATS = (TABLE, JSON, TSV)

@@ -1,24 +1,17 @@
 """The options with which `fusee run` serves pools."""
 
-from __future__ import annotations
-
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
 from fusee.base.limits import SERVED_SLOTS_MAX
 from fusee.cli.app_loader import load_module, split_target
 from fusee.sdk.step import pool_steps_in
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.embed.engine import Engine
-    from fusee.sdk.workflow import Workflow
-
+lazy from fusee.embed.engine import Engine
+lazy from fusee.sdk.workflow import Workflow
 
 _FORM = "name it as MODULE:ATTR, for example shop.app:heavy_steps"
 

@@ -1,13 +1,11 @@
 """`fusee queue`: list the queues of runs, and pause, resume and resize them."""
 
-from __future__ import annotations
-
 import uuid
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from fusee.api.requests import ChangeQueueRequest, ListQueuesRequest
+from fusee.api.requests import ChangeQueueRequest, ListQueuesRequest, QueueVerb, Request
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.cli.options import NAME, output_option, reason_option
 from fusee.cli.output import (
@@ -21,10 +19,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.target.caller import Target, target_options
 from fusee.sdk.queues import checked_rule
-
-if TYPE_CHECKING:
-    from fusee.api.requests import QueueVerb, Request
-    from fusee.engine.reports.list_types import QueueInfo
+lazy from fusee.engine.reports.list_types import QueueInfo
 
 _COUNT = click.IntRange(1, LIMIT_SIZE_MAX)
 _HEADER = (

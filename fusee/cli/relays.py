@@ -1,25 +1,19 @@
 """Run the relays of an application's outbox tables beside the engine of a command."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import reduce
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from fusee.base.logging import logger
 from fusee.cli.app_loader import load_module, split_target
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Sequence
-
-    from fusee.embed.engine import Engine
-    from fusee.integrations.database import BaseDatabase
-    from fusee.integrations.relay import Relay
-
+lazy from fusee.embed.engine import Engine
+lazy from fusee.integrations.database import DEFAULT_OUTBOX, OUTBOX_NAMES, BaseDatabase
+lazy from fusee.integrations.relay import Relay
 
 LOGGER = logger("fusee.database")
 _MODULE = "fusee.integrations.database"
@@ -103,8 +97,6 @@ def _only_database() -> BaseDatabase | None:
     """Return the application's database, or warn if an outbox may be another application's."""
     if _MODULE not in sys.modules:
         return None
-    from fusee.integrations.database import DEFAULT_OUTBOX, OUTBOX_NAMES
-
     found = dict(OUTBOX_NAMES)
     if list(found.values()) == [DEFAULT_OUTBOX]:
         return next(iter(found))
@@ -121,8 +113,6 @@ def _only_database() -> BaseDatabase | None:
 
 
 def _load_database(target: str) -> BaseDatabase:
-    from fusee.integrations.database import BaseDatabase
-
     if not all(target.partition(":")):
         raise click.UsageError(f"--relay {target!r} names no Database; {_FORM}")
     module_name, path = split_target(target)

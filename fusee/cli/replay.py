@@ -1,7 +1,5 @@
 """`fusee replay`: check that new code replays recorded journals."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

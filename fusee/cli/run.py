@@ -1,7 +1,5 @@
 """`fusee run`: run an application's workflows in production, without a web server."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -37,6 +35,7 @@ from fusee.embed.arguments import cluster_of, is_server_url
 from fusee.embed.engine import Engine
 from fusee.node.node_thread import new_loop
 from fusee.telemetry.export import exporting
+lazy from fusee.cli.run_workers import run_workers
 
 LOGGER = logger("fusee")
 
@@ -92,9 +91,6 @@ def run(
     is_worker = is_server_url(loaded.config)
     cluster = None if is_worker else cluster_of(loaded)
     if workers is not None:
-        # Imported here because a single engine needs none of the server's code.
-        from fusee.cli.run_workers import run_workers
-
         split_target(target)
         logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
         loaded.report()

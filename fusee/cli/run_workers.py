@@ -1,14 +1,12 @@
 """`fusee run --workers`: this process is the server, and supervises the worker processes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
 import sys
+from collections.abc import Sequence
 from contextlib import AsyncExitStack, nullcontext
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import fusee
 from fusee.base.addresses import SERVER_PORT, join_address, split_address
@@ -21,16 +19,10 @@ from fusee.cli.stop_requests import StopRequests
 from fusee.cli.supervisor import Supervisor, exit_after_s
 from fusee.embed.arguments import is_server_url
 from fusee.node.node_thread import new_loop
-from fusee.runtime.config import tls_files_of
-from fusee.runtime.config_loader import CONFIG_VARIABLE
+from fusee.runtime.config import EngineConfig, tls_files_of
+from fusee.runtime.config_loader import CONFIG_VARIABLE, LoadedConfig
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.server import Server
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.config_loader import LoadedConfig
 
 LOGGER = logger("fusee")
 EXIT_S = 5.0

@@ -1,18 +1,14 @@
 """The options that name the replicas of a group. `target.group` contacts those replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.host_config import config_defaults
-
-if TYPE_CHECKING:
-    from fusee.runtime.config import ClusterConfig
+lazy from fusee.runtime.config import ClusterConfig
 
 
 def addresses_of(cluster: ClusterConfig) -> tuple[str, ...]:

@@ -1,15 +1,13 @@
 """`fusee server`: hold the log and the run store for workers in other processes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
 import resource
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -23,11 +21,7 @@ from fusee.embed.arguments import cluster_of
 from fusee.node.node_thread import new_loop
 from fusee.server import Server
 from fusee.telemetry.export import exporting
-
-if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
-    from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")
 FALLBACK_FILE_LIMITS = (65_536, 10_240)

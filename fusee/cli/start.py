@@ -1,7 +1,5 @@
 """The command's entry point. It handles the signals that arrive while the rest is imported."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

@@ -6,8 +6,6 @@ The count is therefore the larger of the two numbers, not their sum. A closed pi
 request, because the parent has died.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

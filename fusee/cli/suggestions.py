@@ -4,8 +4,6 @@ The operator's shell keeps its environment and its working directory, so only th
 command line need repeating.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -12,8 +12,6 @@ The first worker starts alone and before the server. An application that cannot 
 prints one error, and the command fails before it touches the directory or reports readiness.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import faulthandler
@@ -22,20 +20,16 @@ import signal
 import socket
 import sys
 import threading
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+lazy from asyncio.subprocess import Process
 
 from fusee.base.durations import seconds
 from fusee.base.logging import logger
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.io.host.environment import ThreadPeriodicCheck
 from fusee.runtime.watchdog import is_debugged
-
-if TYPE_CHECKING:
-    from asyncio.subprocess import Process
-    from collections.abc import Mapping, Sequence
-
-    from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")
 FD_OPTION = "--supervisor-fd"

@@ -1,7 +1,5 @@
 """Parse JSON arguments from the command line."""
 
-from __future__ import annotations
-
 import ast
 import json
 import os

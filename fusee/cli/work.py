@@ -1,7 +1,5 @@
 """`fusee work`: run the steps of pools, for an engine that may be on another machine."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -11,7 +9,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import click
 
@@ -31,14 +29,11 @@ from fusee.runtime.config import policy_of
 from fusee.runtime.config_loader import load_process_config
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
-from fusee.sdk.step import pool_steps_in
+from fusee.sdk.step import StepSpec, pool_steps_in
 from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.hung import KILL_AFTER_S
 from fusee.step_worker.worker import DRAIN_S, StepWorker
 from fusee.telemetry.export import exporting
-
-if TYPE_CHECKING:
-    from fusee.sdk.step import StepSpec
 
 LOGGER = logger("fusee.work")
 EXIT_S_MAX = 5.0

@@ -4,23 +4,18 @@ The sender puts both into the request. The engine records them with an action on
 action that leaves no run, it logs them, and `client.audit` adds them to the audit trail.
 """
 
-from __future__ import annotations
-
 import os
 import sys
+from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import getpass
 
 from fusee.base.logging import logger
 from fusee.base.names import check_name, check_reason, storable_name
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from fusee.api.requests import Request
-
+lazy from fusee.api.requests import Request
 
 ACTOR: ContextVar[tuple[str, str] | None] = ContextVar("fusee.actor", default=None)
 """The name and the reason of the innermost `acting_as`."""
@@ -71,8 +66,6 @@ def _default_name() -> str:
 @cache
 def process_user() -> str:
     """Return `user@host` of this process. Under `sudo`, the user is the one who has called it."""
-    import getpass  # A late import (LI-1).
-
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
     except KeyError, OSError:  # Containers run users without a name.

@@ -1,22 +1,15 @@
 """Connect the broker of remote steps to the calls and the timers of the engine that leads."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from fusee.api.requests import OfferEventsRequest, OffersRequest, PollStepsRequest
+from fusee.api.requests import OfferEventsRequest, OffersRequest, PollStepsRequest, Request
 from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
-from fusee.wire.calls import StepPollReply
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Request
-    from fusee.base.measurements import PoolUsage
-    from fusee.engine.steps.permits import PermitTable
-    from fusee.wire.calls import OfferEvent
+from fusee.wire.calls import OfferEvent, StepPollReply
+lazy from fusee.base.measurements import PoolUsage
+lazy from fusee.engine.steps.permits import PermitTable
 
 
 class BrokerService:

@@ -10,16 +10,23 @@ time. A signal or a control call follows a run that continues as new, also durin
 never acts on a later run of the ID that was started separately.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Mapping,
+    Sequence,
+)
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.admin.error_mapping import refusal_of
-from fusee.admin.messages import RefusalKind
+from fusee.admin.messages import Refusal, RefusalKind
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.diagnostics.policy import check_code
@@ -28,7 +35,7 @@ from fusee.base.errors import BadQuery, KeyMissing, UpgradeRequired
 from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX, TIME_SLICE_NS
 from fusee.base.logging import logger
 from fusee.client.actor import attributed
-from fusee.engine.reports.describe import RunStatus
+from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import BulkFailure, BulkResult
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.search.expressions import (
@@ -36,6 +43,7 @@ from fusee.search.expressions import (
     Among,
     AnyOf,
     Compare,
+    Condition,
     Instant,
     Not,
     Order,
@@ -47,26 +55,11 @@ from fusee.search.expressions import (
 )
 from fusee.search.parser import parse
 
-if TYPE_CHECKING:
-    from collections.abc import (
-        AsyncIterator,
-        Awaitable,
-        Callable,
-        Coroutine,
-        Iterable,
-        Mapping,
-        Sequence,
-    )
+type Action = Callable[["RunRef"], Coroutine[Any, Any, BulkFailure | None]]
+type Gather = Callable[[Action, Sequence["RunRef"]], Awaitable[list[Any]]]
+"""Applies an action to some runs, and returns the results or errors in the order of the runs.
 
-    from fusee.admin.messages import Refusal
-    from fusee.engine.reports.describe import RunListRow
-    from fusee.search.expressions import Condition
-
-    Action = Callable[["RunRef"], Coroutine[Any, Any, BulkFailure | None]]
-    Gather = Callable[[Action, Sequence["RunRef"]], Awaitable[list[Any]]]
-    """Applies an action to some runs, and returns the results or errors in the order of the runs.
-
-    The list may end after an error."""
+The list may end after an error."""
 
 LOGGER = logger("fusee")
 RELISTED_FACTOR_MAX = 10

@@ -1,13 +1,12 @@
 """Find the types of the registered workflows, and of the messages that their code can reach."""
 
-from __future__ import annotations
-
 import inspect
 import sys
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import reduce
 from types import CodeType, FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -18,16 +17,11 @@ from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.workflow import Workflow
 from fusee.values.codec.exact import plain_payload
 from fusee.values.codec.json_schema import RESULT_SUFFIX, SchemaBuilder
-from fusee.values.codec.schema_definitions import Definitions
+from fusee.values.codec.schema_definitions import Definitions, Schema
+lazy from fusee.sdk.registry import Registry
+lazy from fusee.values.codec.plan import Plan
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.sdk.registry import Registry
-    from fusee.values.codec.plan import Plan
-    from fusee.values.codec.schema_definitions import Schema
-
-    Message = Signal[Any] | Query[Any, Any] | Update[Any, Any]
+type Message = Signal[Any] | Query[Any, Any] | Update[Any, Any]
 
 VISITED_MAX = 5_000
 """How many functions, classes and modules are searched for messages, the nearest first."""

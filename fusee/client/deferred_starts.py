@@ -4,20 +4,15 @@ Both are *deferred*: they are acknowledged before an engine executes them. So th
 what they can (SQ-6), and the starts of one lane of a queue are executed one by one (SQ-7).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Collection
 
 from fusee.base.errors import PayloadTooLarge, UnknownQueue
 from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_INPUT_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.engine.commands.start import unknown_queue
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from fusee.api.requests import StartRequest
+lazy from fusee.api.requests import StartRequest
+lazy from fusee.sdk.queues import DEFINED_NAMES
 
 LOGGER = logger("fusee")
 _SIMILARITY = 0.8
@@ -45,8 +40,6 @@ def undefined_queue(request: StartRequest) -> str:
     queue = None if request.options is None else request.options.queue
     if queue is None:
         return ""
-    from fusee.sdk.queues import DEFINED_NAMES  # A late import (LI-1).
-
     return "" if queue.name in DEFINED_NAMES else queue.name
 
 
@@ -61,8 +54,6 @@ def check_queue(name: str, known: Collection[str] | None) -> None:
             raise unknown_queue(name, known)
         return
     from difflib import get_close_matches
-
-    from fusee.sdk.queues import DEFINED_NAMES  # A late import (LI-1).
 
     defined = list(DEFINED_NAMES)
     if get_close_matches(name.lower(), [one.lower() for one in defined], 1, _SIMILARITY):

@@ -1,12 +1,10 @@
 """The primary's side of forwarding: execute the calls of other replicas, and send the answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
-from fusee.api.envelopes import Answer, Part, encode
+from fusee.api.envelopes import Answer, Call, Part, encode
 from fusee.base.errors import (
     EngineStopped,
     NotPrimary,
@@ -20,15 +18,9 @@ from fusee.base.limits import (
 )
 from fusee.client.forwarding import SEND_AGAIN_S
 from fusee.client.request_executor import RequestExecutor, error_reply
-from fusee.wire.calls import NotPrimaryReply
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.api.envelopes import Call
-    from fusee.client.local import LocalDispatcher
-    from fusee.client.start_check import KnownCode
-    from fusee.wire.calls import CallReply, CallTransport
+from fusee.wire.calls import CallReply, CallTransport, NotPrimaryReply
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.client.start_check import KnownCode
 
 _CALLS_MAX = FORWARDED_CALLS_MAX + WAITING_CALLS_MAX
 """The limit on calls from one origin. The origin enforces it too, so more means a bug there."""

@@ -7,16 +7,15 @@ Calls are numbered, and their count and size are bounded (CA-4). Each ends in on
            └── cancelled by the caller: the other replica is told to forget it
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
 from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, Unread, decode, encode
-from fusee.api.requests import unreadable_answer
+from fusee.api.requests import Request, unreadable_answer
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineError, PayloadTooLarge
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
@@ -27,16 +26,8 @@ from fusee.base.limits import (
 )
 from fusee.client.waiters import fail_in_batches
 from fusee.values.failure.encode import decode_failure
-from fusee.wire.calls import ErrorReply, NotPrimaryReply
+from fusee.wire.calls import CallReply, CallTransport, ErrorReply, NotPrimaryReply
 from fusee.wire.session import CHECKSUM_SIZE
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.api.envelopes import Unread
-    from fusee.api.requests import Request
-    from fusee.wire.calls import CallReply, CallTransport
-
 
 CALL_BYTES_MAX = WIRE_FRAME_BYTES_MAX - CHECKSUM_SIZE
 SEND_AGAIN_S = 0.005

@@ -5,28 +5,21 @@ same row, and otherwise read it themselves. So a prefetch that fails or comes la
 and the look-up reports any damage.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import threading
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.io.host.background import END_S_MAX
-from fusee.store.reader import read_ahead
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.io.host.environment import BackgroundJob
-    from fusee.io.host.wakeup import Wake
-    from fusee.store.location import DatabaseLocation
-    from fusee.store.reader import Prefetched, Reader
+from fusee.store.reader import Prefetched, Reader, read_ahead
+lazy from fusee.engine.core import Core
+lazy from fusee.io.host.environment import BackgroundJob
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.store.location import DatabaseLocation
 
 WAITING_MAX = 100
 """While this many reads wait for the thread, the engine reads further journals itself."""

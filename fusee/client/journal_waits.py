@@ -4,25 +4,20 @@ The calls for one ID keep their order: once one of them waits, the later ones wa
 Waiting changes nothing, and each handler afterwards looks its run up as usual.
 """
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from fusee.api import requests
 from fusee.base.errors import Overloaded, RunStoreDamaged
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.engine.runs.run_state import RunState
 from fusee.engine.turns.long_replay import decoder_if_long
+lazy from fusee.engine.core import Core
 
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Awaitable, Callable
-
-    from fusee.engine.core import Core
-
-    Resume = Callable[[None], None]
+type Resume = Callable[[None], None]
 
 READS_JOURNAL = frozenset(
     (

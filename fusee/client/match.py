@@ -1,17 +1,20 @@
 """Narrow a query to the runs whose search attributes have exact values."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.engine.reports.list_types import ListRequest
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.ops.search import SearchChange
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.search.expressions import Condition
+lazy from fusee.search.expressions import (
+    Compare,
+    Condition,
+    Contains,
+    Instant,
+    QueryField,
+    narrowed,
+    text_of,
+)
+lazy from fusee.search.parser import parse
 
 
 def matching(query: str, match: Iterable[SearchChange], cursor: str | None = None) -> ListRequest:
@@ -20,10 +23,6 @@ def matching(query: str, match: Iterable[SearchChange], cursor: str | None = Non
     The values are added to the parsed query, so they need no quoting. Their keys are declared in
     the request, so it is not an error if no run has such a key yet.
     """
-    # Late imports (LI-1).
-    from fusee.search.expressions import Compare, Contains, Instant, QueryField, narrowed, text_of
-    from fusee.search.parser import parse
-
     if not isinstance(query, str):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"query={query!r}: pass a text, or leave it out for all runs")
     if not isinstance(cursor, str | None):  # pyright: ignore[reportUnnecessaryIsInstance]

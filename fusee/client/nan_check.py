@@ -4,15 +4,13 @@ Only new requests of an HTTP client, the command line or the UI come here. The d
 that text, because stored values, step workers and the SDKs use it (CA-12).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from fusee.api.nan_text import find_nan_text
-from fusee.api.requests import NAN_TEXT, QueryRequest, SignalRequest, UpdateRequest
+from fusee.api.requests import NAN_TEXT, QueryRequest, SignalRequest, StartRequest, UpdateRequest
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import DecodeError, PayloadMismatch
@@ -21,14 +19,11 @@ from fusee.engine.commands import query as query_command
 from fusee.engine.commands.query import NAN_QUERY
 from fusee.engine.commands.update import find_update
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.sdk.workflow import name_bare_argument
-
-if TYPE_CHECKING:
-    from fusee.api.requests import StartRequest
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.core import Core
-    from fusee.record.completion_token import Token
-    from fusee.sdk.workflow import Workflow
+from fusee.sdk.workflow import Workflow, name_bare_argument
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.core import Core
+lazy from fusee.record.completion_token import Token
+lazy from fusee.sdk.schedules.messages import PUT
 
 Message = SignalRequest | UpdateRequest | QueryRequest
 
@@ -58,8 +53,6 @@ def check_start_message(local: LocalDispatcher, request: StartRequest) -> None:
 
 def _check_schedule(local: LocalDispatcher, name: str, payload: bytes) -> None:
     """If this engine lacks the workflow, the sender goes on to ask a worker that has it."""
-    from fusee.sdk.schedules.messages import PUT  # A late import (LI-1).
-
     if name != PUT.name:
         return
     definition, registry = PUT.codecs[0].decode(payload).definition, local.registry

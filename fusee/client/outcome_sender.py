@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped, FuseeError, Overloaded
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, PAYLOAD_BYTES_MAX
 from fusee.client.forwarding import RequestLost, TooManyRequests
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
-
-    from fusee.wire.calls import StepOutcome
+lazy from fusee.wire.calls import StepOutcome
 
 OVERLOADED_PAUSE_S = 1.0
 ENVELOPE_BYTES = 1024

@@ -1,12 +1,10 @@
 """Decrypt, check and execute a request that another engine has sent, and build its reply."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.api.encryption import encrypt_reply, without_key
 from fusee.api.envelopes import Unread
-from fusee.api.requests import EncryptedRequest, StartRequest
+from fusee.api.requests import EncryptedRequest, Request, StartRequest
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -17,16 +15,11 @@ from fusee.base.errors import (
 from fusee.base.run_rules import call_at_level
 from fusee.base.version import __version__
 from fusee.client.encryption import decrypt_request, encode_message
-from fusee.client.start_check import check_start
+from fusee.client.start_check import KnownCode, check_start
 from fusee.engine.encryption.policy import is_confidential
 from fusee.values.failure.encode import encode_failure
-from fusee.wire.calls import ErrorReply, ValueReply
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
-    from fusee.client.local import LocalDispatcher
-    from fusee.client.start_check import KnownCode
-    from fusee.wire.calls import CallReply
+from fusee.wire.calls import CallReply, ErrorReply, ValueReply
+lazy from fusee.client.local import LocalDispatcher
 
 
 class RequestExecutor:

@@ -1,22 +1,16 @@
 """Decode and plan a long journal in time slices, before a reset or a retry uses it (BG-7)."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from fusee.engine.commands.query import view_of
 from fusee.engine.commands.reset_plan import Choice, Source
 from fusee.engine.runs.run_index import IndexMiss
 from fusee.engine.turns.long_replay import decoder_if_long
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.reset_types import Reapply
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.journal.pieces import Scan
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.reset_types import Reapply
+lazy from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.journal.pieces import Scan
 
 _ENDED = object()
 

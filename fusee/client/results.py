@@ -1,9 +1,8 @@
 """Wait for the result of a run, decode it, and log the failures that no caller waits for."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.durations import seconds
@@ -14,19 +13,14 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.engine.runs.control import timed_out
-from fusee.record.kinds import Status
+from fusee.record.kinds import Closed, Status
 from fusee.values.codec.js_tags import JS_MARK
 from fusee.values.failure.encode import decode_failure
 from fusee.values.failure.recorded import summary_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from fusee.engine.core import Core
-    from fusee.record.kinds import Closed
-    from fusee.sdk.retry import Duration
-    from fusee.values.codec.payload import Codec
-
+lazy from fusee.api.plain_values import plain_if_tagged
+lazy from fusee.engine.core import Core
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.values.codec.payload import Codec
 
 UNOBSERVED_S = 1.0
 """How long a caller has to ask for the result of a failed run before the failure is logged."""
@@ -60,8 +54,6 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
         except DecodeError:
             if JS_MARK not in closed.payload:
                 raise
-        from fusee.api.plain_values import plain_if_tagged  # A late import (LI-1).
-
         return codec.decode_stored(plain_if_tagged(closed.payload))  # It is from TypeScript.
     why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):

@@ -4,17 +4,15 @@ A retry keeps the request or signal ID, so the call takes effect once however of
 (CA-1). After 30 s without an answer, the caller gets `OutcomeUnknown` or `NoQuorum` (SD-3).
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import NewestRequest, OutcomesRequest, ResultRequest
+from fusee.api.requests import NewestRequest, OutcomesRequest, Request, ResultRequest
 from fusee.base.errors import (
     EngineError,
     NotPrimary,
@@ -27,11 +25,8 @@ from fusee.client.results import ResultWaiters, within
 from fusee.client.retry_queue import RetryQueue
 from fusee.engine.runs.lookup import committed_ordinal
 from fusee.record.kinds import Closed
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
-    from fusee.client.local import LocalDispatcher
-    from fusee.wire.calls import StepOutcome
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.wire.calls import StepOutcome
 
 T = TypeVar("T")
 

@@ -5,8 +5,6 @@ each pause only the oldest 100 retry. If they come back, the pause doubles. If n
 primary has taken them, and all others retry. All calls also retry when a role changes (CA-6).
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

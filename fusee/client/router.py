@@ -7,14 +7,12 @@
 `RetryingCaller` has the rules for retries. A backup never answers from its own state (Q-10).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
-from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, unread
+from fusee.api.envelopes import Answer, BadCall, Call, Envelope, Forget, More, Part, decode, unread
 from fusee.base.errors import (
     EngineError,
     NoQuorum,
@@ -23,14 +21,11 @@ from fusee.base.errors import (
 from fusee.client.encryption import forward
 from fusee.client.forwarding import PendingRequests, RequestLost
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
-
-if TYPE_CHECKING:
-    from fusee.api.envelopes import Envelope
-    from fusee.api.requests import Request
-    from fusee.client.forwarded_handler import ForwardedRequestHandler
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.roles import Roles
-    from fusee.wire.calls import CallTransport
+lazy from fusee.api.requests import Request
+lazy from fusee.client.forwarded_handler import ForwardedRequestHandler
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.roles import Roles
+lazy from fusee.wire.calls import CallTransport
 
 T = TypeVar("T")
 

@@ -5,29 +5,24 @@ Queries then share one connection and run one at a time, because each may read a
 query whose caller is cancelled is interrupted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import threading
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Protocol, TypeVar
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
 from fusee.io.host.background import BREAKS_MAX, END_S_MAX, run_in_background
 from fusee.store.failures import unreadable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.engine.core import Core
-    from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
-    from fusee.engine.reports.page_types import Overview, PeriodName, StatusCounts
-    from fusee.io.host.environment import BackgroundJob
-    from fusee.io.host.wakeup import Wake
-    from fusee.store.location import DatabaseLocation
-    from fusee.store.reader import Reader
-    from fusee.store.search.executor import SearchExecutor
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
+lazy from fusee.engine.reports.page_types import Overview, PeriodName, StatusCounts
+lazy from fusee.io.host.environment import BackgroundJob
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.store.location import DatabaseLocation
+lazy from fusee.store.reader import Reader
+lazy from fusee.store.search.executor import SearchExecutor
 
 T = TypeVar("T")
 
@@ -155,8 +150,6 @@ class SearchService:
             self._query_count -= 1
 
     def _connect(self) -> SearchExecutor:
-        from fusee.store.search.executor import SearchExecutor  # A late import (LI-1).
-
         stored = self._stored
         try:
             connection = stored.place.connect()

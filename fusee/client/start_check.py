@@ -7,27 +7,25 @@ because it may run another release than the sender (CA-3).
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from fusee.api.requests import NAN_TEXT, CheckedStart, CheckStartRequest
+from fusee.api.requests import NAN_TEXT, Caller, CheckedStart, CheckStartRequest, StartRequest
 from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
 from fusee.base.language import is_host
 from fusee.base.names import check_id
 from fusee.base.run_rules import call_at_level
 from fusee.sdk.workflow import name_bare_argument
 from fusee.values.codec.js_tags import JS_MARK
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Caller, StartRequest
-    from fusee.base.remote_versions import RemoteVersions
-    from fusee.engine.core import Core
-    from fusee.sdk.registry import Registry
+lazy from fusee.api.plain_values import plain_if_tagged
+lazy from fusee.base.remote_versions import RemoteVersions
+lazy from fusee.client import nan_check
+lazy from fusee.engine.core import Core
+lazy from fusee.sdk.registry import Registry
 
 
 class OtherWorkers(Struct, frozen=True):
@@ -95,8 +93,6 @@ def _untagged(core: Core, data: bytes) -> bytes:
     """Return the input of a start from TypeScript as plain JSON, in a fleet of Python."""
     if core.fleets is None or not data.startswith(b'{"input":') or JS_MARK not in data or is_host():
         return data
-    from fusee.api.plain_values import plain_if_tagged  # A late import (LI-1).
-
     return plain_if_tagged(data)
 
 
@@ -140,8 +136,6 @@ def check_own_arguments(core: Core, registry: Registry, request: CheckStartReque
         data = workflow.signature.bind_foreign(_untagged(core, data))
     payload = call_at_level(core.log.format_level, workflow.signature.check_json, data)
     if request.is_external and NAN_TEXT in data:
-        from fusee.client import nan_check  # A late import (LI-1).
-
         nan_check.check_arguments(core, workflow, data)
     return CheckedStart(workflow.version, payload, workflow.retention_s)
 

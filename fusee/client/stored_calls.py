@@ -1,9 +1,8 @@
 """The two ends of a stored call: the client that packs it, and the worker that unpacks it."""
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -11,8 +10,11 @@ from fusee.api.encryption import encrypt_call
 from fusee.api.envelopes import Unread
 from fusee.api.requests import (
     AnyRequest,
+    Caller,
     CheckStartRequest,
+    ExecuteStoredRequest,
     ListQueuesRequest,
+    Request,
     SignalRequest,
     StartRequest,
     StoreCallRequest,
@@ -33,12 +35,7 @@ from fusee.engine.encryption.policy import has_marker, is_confidential, missing_
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import StartReply
 from fusee.wire.frame import BadFrame
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Caller, ExecuteStoredRequest, Request
-    from fusee.engine.core import Core
+lazy from fusee.engine.core import Core
 
 R = TypeVar("R")
 

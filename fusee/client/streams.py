@@ -3,11 +3,9 @@
 The engine keeps nothing for a reader between two requests, and only a callback during one (IT-8).
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -17,14 +15,10 @@ from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.latest import find_latest
 from fusee.engine.streams.read import MissingRun, find_page, is_chain, open_page
 from fusee.record.encryption.turns import NO_KEYS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.api.requests import ReadItemsRequest
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.reports.page_types import ItemPage
-    from fusee.engine.runs.run_table import RunTable
+lazy from fusee.api.requests import ReadItemsRequest
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.reports.page_types import ItemPage
+lazy from fusee.engine.runs.run_table import RunTable
 
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:

@@ -5,25 +5,19 @@ update, and has the time limit of any other call. If the handler is still runnin
 waits for it without a limit, as a wait for a run's result does.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
-from fusee.api.requests import UpdateResultRequest
+from fusee.api.requests import Caller, StartRequest, UpdateRequest, UpdateResultRequest
 from fusee.base.errors import PayloadTooLarge, UpdateFailed, WorkflowError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.client.results import outcome_of
-from fusee.engine.runs.update_index import UpdateStage
+from fusee.engine.runs.update_index import UpdateReply, UpdateStage
 from fusee.values.codec.payload import codec_for
 from fusee.values.failure.encode import decode_failure
 from fusee.values.failure.recorded import summary_of
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Caller, StartRequest, UpdateRequest
-    from fusee.engine.runs.update_index import UpdateReply
-    from fusee.wire.calls import StartMessage
+lazy from fusee.wire.calls import StartMessage
 
 
 def with_message(request: StartRequest, message: StartMessage) -> StartRequest:

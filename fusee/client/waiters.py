@@ -4,14 +4,10 @@ After a failover each call retries, which takes about 15 µs. Thousands at once 
 everything else in the process.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable
+from typing import Any
+lazy import asyncio
 
 WOKEN_MAX = 100
 """How many futures are completed in one iteration of the loop."""

@@ -1,29 +1,30 @@
 """Turn the arguments of `Engine.open` into a checked configuration, before anything is opened."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys
+from collections.abc import Callable
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec import UNSET
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
 from fusee.embed.ignored_variables import BACKUP, KEY, refuse_ignored_variables
-from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
-from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.io.encryption.keys import KeySource
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import StrPath
-    from fusee.runtime.config_loader import LoadedConfig
+from fusee.io.encryption.keys import KeySource, cipher_of, load_keys, read_key_file
+from fusee.runtime.config import (
+    CLUSTER,
+    MEMORY,
+    SETTINGS,
+    BackupConfig,
+    EngineConfig,
+    StrPath,
+    check_config,
+)
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.runtime.cluster import Cluster
+lazy from fusee.runtime.config_loader import LoadedConfig, load_config
 
 
 def resolve_config(
@@ -57,9 +58,6 @@ def resolve_config(
         _refuse_other_url(config)
         chosen = _checked_cluster(config, cluster)
         return (config, None) if chosen is None else (_checking_deploys(config), chosen)
-    # Imported here: an engine that is given a directory has no use for a TOML parser.
-    from fusee.runtime.config_loader import load_config
-
     loaded = load_config(source)
     config = with_build_variable(replace(loaded.config, **given))
     check_config(config)
@@ -142,9 +140,6 @@ def cluster_of(loaded: LoadedConfig) -> Cluster | None:
 
 def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster | None:
     if cluster is None and config.cluster is not None:
-        # Imported here because a standalone engine needs neither sockets nor TLS.
-        from fusee.runtime.cluster import Cluster
-
         cluster = Cluster(**asdict(config.cluster))
     if cluster is not None and os.fspath(config.dir) == MEMORY:
         raise ValueError(

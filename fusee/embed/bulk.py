@@ -1,23 +1,17 @@
 """`engine.bulk(...)`: make one call on many runs."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+from collections.abc import Callable, Iterable
+from typing import Any, Protocol, TypeVar, overload
 
 from fusee.base.names import check_id, check_ordinal, check_reason
 from fusee.base.run_rules import call_at_level
 from fusee.client import bulk
 from fusee.client.match import matching
-from fusee.sdk.messages import signal_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.api.requests import Caller, ControlVerb, Request
-    from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.reports.list_types import BulkResult, ListRequest
-    from fusee.sdk.messages import SignalSender
-    from fusee.sdk.ops.search import SearchChange
+from fusee.sdk.messages import SignalSender, signal_of
+lazy from fusee.api.requests import Caller, ControlVerb, Request
+lazy from fusee.embed.loop_bridge import LoopBridge
+lazy from fusee.engine.reports.list_types import BulkResult, ListRequest
+lazy from fusee.sdk.ops.search import SearchChange
 
 T = TypeVar("T")
 

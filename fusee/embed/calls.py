@@ -1,8 +1,7 @@
 """The calls that start, find and delete runs. `Engine` and the simulator both inherit them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, ParamSpec, Self, TypeVar
 
 from msgspec.structs import replace
 
@@ -18,22 +17,19 @@ from fusee.embed.run_list import RunList
 from fusee.sdk.messages import SignalSender, UpdateSender, signal_of, update_of
 from fusee.values.codec.payload import codec_for
 from fusee.wire.calls import StartMessage
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from fusee.embed.bulk import Bulk, NamedRun
-    from fusee.embed.options import StartOptions
-    from fusee.embed.queues import Queues
-    from fusee.embed.schedules import Schedules
-    from fusee.engine.command_types import OnConflict, Reuse
-    from fusee.engine.reports.list_types import BulkResult, RunCount
-    from fusee.engine.reports.tree import RunTree
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.ops.search import SearchChange
-    from fusee.sdk.queues import Queue
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.admin.run_tree import tree_of
+lazy from fusee.embed.bulk import Bulk, NamedRun
+lazy from fusee.embed.options import StartOptions
+lazy from fusee.embed.queues import Queues
+lazy from fusee.embed.schedules import Schedules
+lazy from fusee.engine.command_types import OnConflict, Reuse
+lazy from fusee.engine.reports.list_types import BulkResult, RunCount
+lazy from fusee.engine.reports.tree import RunTree
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.ops.search import SearchChange
+lazy from fusee.sdk.queues import Queue
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -141,15 +137,11 @@ class EngineCalls(StartView, CompletionCalls):
     @property
     def schedules(self) -> Schedules:
         """The schedules, which start runs at the times of a calendar."""
-        from fusee.embed.schedules import Schedules  # Most applications have none.
-
         return Schedules(self)
 
     @property
     def queues(self) -> Queues:
         """Lists the queues of runs, and pauses, resumes and resizes them."""
-        from fusee.embed.queues import Queues  # A late import (LI-1).
-
         return Queues(self._client, self._new_id)
 
     @property
@@ -336,8 +328,6 @@ class EngineCalls(StartView, CompletionCalls):
             progress: A function that gets the outcomes so far, after every 100 runs or fewer. It
                 is called on the engine's loop, so it must not block.
         """
-        from fusee.embed.bulk import Bulk  # A late import (LI-1).
-
         request_id = self._new_id() if request_id is None else request_id
         return Bulk(self._client, runs, match, request_id, progress)
 
@@ -354,8 +344,6 @@ class EngineCalls(StartView, CompletionCalls):
         Raises:
             RunNotFound: There is no such run.
         """
-        from fusee.admin.run_tree import tree_of  # A late import (LI-1).
-
         check_id(workflow_id, what="workflow ID")
         return await tree_of(self._client(), workflow_id, check_ordinal(ordinal))
 

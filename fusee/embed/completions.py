@@ -1,17 +1,10 @@
 """The calls that present a completion token. `EngineCalls` inherits them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.api.completion_values import encode_error, encode_value
-from fusee.api.requests import CompleteRequest, HeartbeatRequest
+from fusee.api.requests import Caller, CompleteRequest, HeartbeatRequest
 from fusee.base.run_rules import call_at_level
 from fusee.record.completion_token import parse_token
 from fusee.sdk.current import encode_details
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Caller
 
 
 class CompletionCalls:

@@ -4,20 +4,15 @@ A program that gives a directory reads neither the variables nor a file. Its ope
 otherwise believe in a protection that the data does not have.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection
+from typing import Final
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError
 from fusee.base.language import worded
-from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from fusee.runtime.config import StrPath
+from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, StrPath
+lazy from fusee.runtime.config_loader import keys_in_file
 
 KEY: Final = "encryption_key_file"
 BACKUP: Final = "backup"
@@ -63,6 +58,4 @@ def refuse_ignored_variables(directory: StrPath, chosen: Collection[str]) -> Non
 def _settings_of_named_file() -> Collection[str]:
     if not (file := os.environ.get(_CONFIG_VARIABLE, "").strip()):
         return ()
-    from fusee.runtime.config_loader import keys_in_file  # Few such processes have the variable.
-
     return keys_in_file(file)

@@ -1,22 +1,21 @@
 """`engine.limits`: list the limits of an engine or a group, and change them at run time."""
 
-from __future__ import annotations
+from collections.abc import Callable
+lazy import builtins
 
-from typing import TYPE_CHECKING
-
-from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
+from fusee.api.requests import Caller, ChangeLimitRequest, ListLimitsRequest
 from fusee.client.actor import attributed
-from fusee.sdk.limits import BaseLimit, check_count, check_limit_name, check_period
-
-if TYPE_CHECKING:
-    import builtins
-    from collections.abc import Callable
-
-    from fusee.api.requests import Caller
-    from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.steps.permits import LimitInfo
-    from fusee.sdk.limits import Limit, RateLimit
-    from fusee.sdk.retry import Duration
+from fusee.sdk.limits import (
+    BaseLimit,
+    Limit,
+    RateLimit,
+    check_count,
+    check_limit_name,
+    check_period,
+)
+lazy from fusee.embed.loop_bridge import LoopBridge
+lazy from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.sdk.retry import Duration
 
 
 class Limits:

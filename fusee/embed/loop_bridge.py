@@ -4,8 +4,6 @@
 `EngineThread` supplies one and keeps the engine open on it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import concurrent.futures
@@ -14,8 +12,9 @@ import functools
 import importlib
 import sys
 import threading
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 from fusee.base.errors import DirectoryLocked, EngineError, EngineStopped, ForkedEngine
 from fusee.base.logging import logger
@@ -23,9 +22,6 @@ from fusee.io.host import fork
 from fusee.loop.host_support import new_thread_loop
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 T = TypeVar("T")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, get_args
+from typing import Any, get_args
 
 import msgspec
 
@@ -14,10 +14,8 @@ from fusee.engine.commands.start import StartPolicy
 from fusee.record.attributes import Attributes, changed
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.sdk.retry import Duration
-
-if TYPE_CHECKING:
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.queues import Queue
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.queues import Queue, with_queue
 
 
 class StartOptions(msgspec.Struct, frozen=True):
@@ -59,8 +57,6 @@ class StartOptions(msgspec.Struct, frozen=True):
         """Return a copy with the given options of the run replaced; see `RunOptions.updated`."""
         options = self.run_options.updated(delay, timeout, timeout_grace, memo)
         if queued != (None, None, None):
-            from fusee.sdk.queues import with_queue  # A late import (LI-1).
-
             options = with_queue(options, *queued)
         options = options.debounced(debounce, debounce_max)
         options.check_policy(self.policy.on_conflict, self.policy.reuse)

@@ -1,22 +1,15 @@
 """`engine.queues`: list the queues of an engine or a group, and change them at run time."""
 
-from __future__ import annotations
+from collections.abc import Callable
+lazy import builtins
 
-from typing import TYPE_CHECKING
-
-from fusee.api.requests import ChangeQueueRequest, ListQueuesRequest
+from fusee.api.requests import Caller, ChangeQueueRequest, ListQueuesRequest, QueueVerb
 from fusee.client.actor import attributed
 from fusee.sdk.queues import Queue, checked_rule
-
-if TYPE_CHECKING:
-    import builtins
-    from collections.abc import Callable
-
-    from fusee.api.requests import Caller, QueueVerb
-    from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.reports.list_types import QueueInfo
-    from fusee.record.kinds import QueueRule
-    from fusee.sdk.retry import Duration
+lazy from fusee.embed.loop_bridge import LoopBridge
+lazy from fusee.engine.reports.list_types import QueueInfo
+lazy from fusee.record.kinds import QueueRule
+lazy from fusee.sdk.retry import Duration
 
 
 class Queues:

@@ -1,10 +1,8 @@
 """`Run`: the handle through which an application talks to one run."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, get_args, overload
+from typing import Any, Generic, Literal, TypeVar, cast, get_args, overload
 
 from fusee.api.requests import (
     EVERY_POSITION,
@@ -39,13 +37,11 @@ from fusee.sdk.messages import (
     signal_of,
     update_of,
 )
-
-if TYPE_CHECKING:
-    from fusee.embed.streams import StreamItem, StreamReader, StreamRestart
-    from fusee.engine.reports.describe import JournalEntry, RunInfo
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.streams import StreamSource
-    from fusee.values.codec.payload import Codec
+lazy from fusee.embed.streams import StreamItem, StreamReader, StreamRestart, latest
+lazy from fusee.engine.reports.describe import JournalEntry, RunInfo
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.streams import StreamSource, stream_of
+lazy from fusee.values.codec.payload import Codec
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -265,9 +261,6 @@ class Run(Generic[R]):
             DecodeError: A value does not have the stream's type.
             KeyMissing: A value is encrypted with a key that this engine lacks.
         """
-        from fusee.embed.streams import StreamReader  # Late imports (LI-1).
-        from fusee.sdk.streams import stream_of
-
         reader: StreamReader[Any] = StreamReader(
             self._client,
             self.id,
@@ -303,9 +296,6 @@ class Run(Generic[R]):
             DecodeError: The value does not have the stream's type.
             KeyMissing: The value is encrypted with a key that this engine lacks.
         """
-        from fusee.embed.streams import latest  # Late imports (LI-1).
-        from fusee.sdk.streams import stream_of
-
         typed, timeout_s = stream_of(stream), None if timeout is None else seconds(timeout)
         return await latest(self._client, self.id, self.ordinal, typed, timeout_s, self._after)
 

@@ -1,14 +1,10 @@
 """`RunList`: the result of `engine.runs(...)`, which is fetched page by page during iteration."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from fusee.api.requests import Caller, ListRunsRequest
 from fusee.engine.reports.list_types import PAGE_RUNS, ListRequest
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunListRow
+lazy from fusee.engine.reports.describe import RunListRow
 
 
 class RunList:

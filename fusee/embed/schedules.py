@@ -1,30 +1,24 @@
 """`engine.schedules`: start runs at the times of a calendar."""
 
-from __future__ import annotations
-
 import builtins
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
+from collections.abc import Iterable, Mapping
+from typing import Any, ParamSpec, Protocol
+lazy from datetime import datetime
 
 from msgspec.structs import replace
 
 from fusee.api.run_options import RunOptions
 from fusee.base.run_rules import call_at_level
 from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
-from fusee.sdk.schedules.calendar import rules_of
+from fusee.sdk.schedules.calendar import Calendar, rules_of
 from fusee.sdk.workflow import Workflow
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from datetime import datetime
-
-    from fusee.api.requests import Caller
-    from fusee.embed.loop_bridge import LoopBridge
-    from fusee.sdk.ops.search import SearchChange
-    from fusee.sdk.queues import Queue
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.schedules.calendar import Calendar
-    from fusee.sdk.schedules.messages import Put, ScheduleInfo, ScheduleListRow
-    from fusee.sdk.schedules.state import Overlap
+lazy from fusee.api.requests import Caller
+lazy from fusee.embed.loop_bridge import LoopBridge
+lazy from fusee.sdk.ops.search import SearchChange
+lazy from fusee.sdk.queues import Queue
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.schedules.messages import Put, ScheduleInfo, ScheduleListRow
+lazy from fusee.sdk.schedules.state import Overlap
 
 P = ParamSpec("P")
 

@@ -4,37 +4,32 @@ Each method runs the method of the same name of `Engine` or `Run` on the engine'
 until that returns.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Self, TypeVar, overload
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import Any, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
 from fusee.embed.calls import EngineCalls
 from fusee.embed.limits import SyncLimits
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable, Mapping
-
-    from fusee.embed.bulk import NamedRun, SyncBulk
-    from fusee.embed.loop_bridge import LoopBridge
-    from fusee.embed.queues import SyncQueues
-    from fusee.embed.run_handle import Run, SignalDropped
-    from fusee.embed.run_list import RunList
-    from fusee.embed.schedules import SyncSchedules
-    from fusee.embed.streams import StreamItem, StreamRestart, SyncStreamReader
-    from fusee.embed.update_handle import UpdateHandle
-    from fusee.engine.command_types import OnConflict, Reuse
-    from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
-    from fusee.engine.reports.list_types import BulkResult, RunCount
-    from fusee.engine.reports.tree import RunTree
-    from fusee.engine.reset_types import Reapply
-    from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
-    from fusee.sdk.ops.search import SearchChange
-    from fusee.sdk.queues import Queue
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.streams import StreamSource
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.embed.bulk import NamedRun, SyncBulk
+lazy from fusee.embed.loop_bridge import LoopBridge
+lazy from fusee.embed.queues import SyncQueues
+lazy from fusee.embed.run_handle import Run, SignalDropped
+lazy from fusee.embed.run_list import RunList
+lazy from fusee.embed.schedules import SyncSchedules
+lazy from fusee.embed.streams import StreamItem, StreamRestart, SyncStreamReader
+lazy from fusee.embed.update_handle import UpdateHandle
+lazy from fusee.engine.command_types import OnConflict, Reuse
+lazy from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
+lazy from fusee.engine.reports.list_types import BulkResult, RunCount
+lazy from fusee.engine.reports.tree import RunTree
+lazy from fusee.engine.reset_types import Reapply
+lazy from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
+lazy from fusee.sdk.ops.search import SearchChange
+lazy from fusee.sdk.queues import Queue
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.streams import StreamSource
+lazy from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -130,8 +125,6 @@ class SyncEngine:
     @property
     def queues(self) -> SyncQueues:
         """Lists and changes queues; see `Engine.queues`."""
-        from fusee.embed.queues import SyncQueues  # A late import (LI-1).
-
         return SyncQueues(self._engine.queues, self._bridge)
 
     @property
@@ -142,8 +135,6 @@ class SyncEngine:
     @property
     def schedules(self) -> SyncSchedules:
         """The schedules; see `Engine.schedules`."""
-        from fusee.embed.schedules import SyncSchedules  # Most applications have none.
-
         return SyncSchedules(self._engine.schedules, self._bridge)
 
     def start(
@@ -225,8 +216,6 @@ class SyncEngine:
         progress: Callable[[BulkResult], object] | None = None,
     ) -> SyncBulk:
         """Return an object that acts on many runs; see `Engine.bulk`."""
-        from fusee.embed.bulk import SyncBulk  # A late import (LI-1).
-
         calls = self._engine.bulk(runs, match=match, request_id=request_id, progress=progress)
         return SyncBulk(calls, self._bridge)
 
@@ -332,8 +321,6 @@ class SyncRun(Generic[R]):
         self, stream: Any, /, *, after: int | None = None, restarts: bool | Literal["all"] = True
     ) -> SyncStreamReader[Any]:
         """Return an iterator over a stream's items; see `Run.read`."""
-        from fusee.embed.streams import SyncStreamReader  # A late import (LI-1).
-
         reader = self._run.read(stream, after=after, restarts=restarts)
         return SyncStreamReader(reader, self._bridge)
 

@@ -1,23 +1,16 @@
 """`UpdateHandle`: the handle through which an application waits for the result of one update."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import Any, Generic, Protocol, TypeVar
 
-from fusee.api.requests import NewestRequest, UpdateResultRequest
+from fusee.api.requests import Caller, NewestRequest, UpdateResultRequest
 from fusee.base.durations import seconds
 from fusee.base.errors import UpdateRejected
 from fusee.client.updates import result_of
-from fusee.engine.runs.update_index import UpdateStage
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Caller
-    from fusee.engine.runs.update_index import UpdateReply
-    from fusee.sdk.messages import Update
-    from fusee.sdk.retry import Duration
+from fusee.engine.runs.update_index import UpdateReply, UpdateStage
+lazy from fusee.sdk.messages import Update
+lazy from fusee.sdk.retry import Duration
 
 O = TypeVar("O")  # noqa: E741 - output
 

@@ -10,11 +10,9 @@ These actions have no open run that could record them, so their entries are kept
 The newest page names the others. When there are too many, the oldest is deleted.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Sequence
 from itertools import groupby
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -31,21 +29,15 @@ from fusee.engine.runs.run_table import (
     DISMISSALS_ID,
     SCHEDULE_CHANGES_ID,
     SETTING_CHANGES_ID,
+    RunTable,
 )
-from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
+from fusee.record.encryption.cipher import BadCiphertext, Cipher, decrypt, key_id_of
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.group import encode_records
-from fusee.record.kinds import AuditEntry, AuditPage
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.engine.core import Core
-    from fusee.engine.reports.describe import RunInfo
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.record.kinds import Actor, AuditKind
+from fusee.record.kinds import Actor, AuditEntry, AuditKind, AuditPage
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.reports.describe import RunInfo
+lazy from fusee.engine.runs.run_state import FinishedRun, RunState
 
 PAGE_BYTES = 8 * KIB
 """A page with this many bytes of entries is full."""

@@ -4,8 +4,6 @@ A *job* is a function that does one small piece of its work, and returns whether
 engine only lists its jobs. `fusee.runtime.time_slicer` has the clock, and decides when they run.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Protocol

@@ -10,13 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 import msgspec
 
-if TYPE_CHECKING:
-    from fusee.base.ids import OpNumber, Reign, ShardId, Ticket, View
-    from fusee.log.batch import Batch
+lazy from fusee.base.ids import OpNumber, Reign, ShardId, Ticket, View
+lazy from fusee.log.batch import Batch
 
 
 class Pressure(IntEnum):

@@ -7,10 +7,9 @@ them. `wake` tells the runtime that there is work to do.
 Only `fusee.engine` assigns the fields of `Core`. Other packages pass arguments or call methods.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable, Iterable, Sequence
+from typing import Protocol
 
 from fusee.base.checksum import shard_of
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
@@ -27,30 +26,23 @@ from fusee.engine.runs.run_state import Hold, RunState
 from fusee.engine.runs.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turns.turn_monitor import TurnMonitor
-from fusee.engine.turns.turn_split import CHUNK_BYTES_MAX, split_turn
+from fusee.engine.turns.turn_split import CHUNK_BYTES_MAX, Messages, split_turn
 from fusee.journal.links import ChildLimits, Links
-from fusee.journal.machine import USUAL_LIMITS
+from fusee.journal.machine import USUAL_LIMITS, JournalLimits, Machine
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
-from fusee.record.kinds import BuildChanged
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from fusee.base.fleets import FleetView
-    from fusee.base.ids import ShardId, Ticket
-    from fusee.base.measurements import QueueUsage
-    from fusee.engine.commit_log import CommitLog
-    from fusee.engine.meter import Meter
-    from fusee.engine.program import PendingOp, Program, RandomSource
-    from fusee.engine.runs.run_index import IndexMiss
-    from fusee.engine.steps.permits import PermitTable
-    from fusee.engine.steps.step_task import StepExecutor, StepTask
-    from fusee.engine.turns.turn_split import Messages
-    from fusee.journal.control import ControlState
-    from fusee.journal.history import History
-    from fusee.journal.machine import JournalLimits, Machine
-    from fusee.journal.pieces import Scan
-    from fusee.record.kinds import AnyRecord, QueueOptions, Started
+from fusee.record.kinds import AnyRecord, BuildChanged, QueueOptions, Started
+lazy from fusee.base.fleets import FleetView
+lazy from fusee.base.ids import ShardId, Ticket
+lazy from fusee.base.measurements import QueueUsage
+lazy from fusee.engine.commit_log import CommitLog
+lazy from fusee.engine.meter import Meter
+lazy from fusee.engine.program import PendingOp, Program, RandomSource
+lazy from fusee.engine.runs.run_index import IndexMiss
+lazy from fusee.engine.steps.permits import PermitTable
+lazy from fusee.engine.steps.step_task import StepExecutor, StepTask
+lazy from fusee.journal.control import ControlState
+lazy from fusee.journal.history import History
+lazy from fusee.journal.pieces import Scan
 
 
 def _discard_lines(lines: Sequence[Line]) -> None:

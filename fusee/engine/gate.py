@@ -5,8 +5,6 @@ the ticket that they depend on. An output that bypassed the gate could reveal st
 then loses (G-5).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any

@@ -7,17 +7,17 @@ Reading the clock for each step would cost too much. So after each `count_commit
 appends and step functions are timed: all of them on a quiet engine, few on a busy one (MX-5).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
+from collections.abc import Callable, Sequence
 from operator import itemgetter
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from typing import ParamSpec, TypeVar
 
 import msgspec
 
-from fusee.base.measurements import WRITE_SAMPLES_MAX, WorkflowMeasurements
+from fusee.base.measurements import WRITE_SAMPLES_MAX, Histogram, Measurements, WorkflowMeasurements
 from fusee.record.kinds import (
     SCHEDULED_READ_ONLY,
+    AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
@@ -30,17 +30,11 @@ from fusee.record.kinds import (
     Status,
 )
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.gate import Gate
+lazy from fusee.engine.runs.run_state import RunState
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.base.ids import Ticket
-    from fusee.base.measurements import Histogram, Measurements
-    from fusee.engine.gate import Gate
-    from fusee.engine.runs.run_state import RunState
-    from fusee.record.kinds import AnyRecord
-
-    Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]
+type Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -6,19 +6,16 @@ loop that the code runs on; `fusee.sdk.activation` implements `Program`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Literal, NewType, Protocol
+from collections.abc import Callable, Collection, Mapping, Sequence, Sized
+from typing import Any, Final, Literal, NewType, Protocol
 
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding, Line
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence, Sized
-
-    from fusee.journal.machine import Machine
-    from fusee.journal.texts import CodeAction
-    from fusee.record.kinds import OpKind, Outcome, Started, Status
-    from fusee.values.codec.signature import CallSignature
+lazy from fusee.journal.machine import Machine
+lazy from fusee.journal.texts import CodeAction
+lazy from fusee.record.kinds import OpKind, Outcome, Started, Status
+lazy from fusee.values.codec.signature import CallSignature
 
 
 class Undecoded:

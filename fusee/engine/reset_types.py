@@ -1,7 +1,5 @@
 """What a reset or a retry asks for, and what it reports."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -8,16 +8,14 @@ A deposed engine equals one that was rebuilt from the committed log (LD-2, V-12)
 committed batches (E-1), and may lag behind them until it is elected (E-3).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
-from fusee.engine.commit_log import PrimaryRole
+from fusee.engine.commit_log import AtomicGroup, BackupRole, GroupCommitLog, PrimaryRole
 from fusee.engine.runs.lifecycle import detach, unwind_some
 from fusee.engine.runs.run_state import RunState
-from fusee.engine.runs.run_table import DamagedTable
+from fusee.engine.runs.run_table import DamagedTable, RunTable
 from fusee.engine.served_builds import forget_unless_served
 from fusee.engine.steps.outcome_transfer import (
     collect_uncommitted,
@@ -27,17 +25,11 @@ from fusee.engine.steps.outcome_transfer import (
 )
 from fusee.engine.turns.inbox import record_inbox
 from fusee.record.group import CLOSES, DELETES, DISMISSAL_MARKS, ITEMS, OUTBOX, STARTS, decode_group
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.commit_log import AtomicGroup, BackupRole, GroupCommitLog
-    from fusee.engine.core import Core
-    from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.runs.run_index import RunIndex
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.wire.calls import StepAttempt, StepOutcome
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.projection.recovery import Recovery
+lazy from fusee.engine.runs.run_index import RunIndex
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.wire.calls import StepAttempt, StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
 """How much one `catch_up` applies. This takes a few milliseconds of the application's loop."""

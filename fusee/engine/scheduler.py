@@ -4,11 +4,9 @@ The scheduler does nothing by itself. The runtime calls `fire_timers` and `run_b
 iteration of the application's loop, and opens the gate when the log commits.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from contextlib import nullcontext
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BLOCKED_TURNS_MAX
@@ -37,15 +35,11 @@ from fusee.engine.timers import (
 )
 from fusee.engine.turns.long_replay import replay_in_slices
 from fusee.engine.turns.runner import deliver, load, replay_one, timer_fired
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-    from contextlib import AbstractContextManager
-
-    from fusee.engine.core import Core
-    from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.runs.run_index import RunIndex
-    from fusee.record.kinds import QueueOptions, QueueRule
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.queues.runs import begin_queues
+lazy from fusee.engine.residency.timer_index import TimerIndex
+lazy from fusee.engine.runs.run_index import RunIndex
+lazy from fusee.record.kinds import QueueOptions, QueueRule
 
 _CALLS_WAIT = (
     "a server has stored starts or signals in this directory that no worker has executed, and an"
@@ -248,8 +242,6 @@ class RunScheduler:
         except RunStoreDamaged:
             is_used = False  # The engine must open, and its runs without a slot stay suspended.
         if is_used:
-            from fusee.engine.queues.runs import begin_queues  # A late import (LI-1).
-
             begin_queues(self.core, self._queue_rules, self._default_queues)
 
     def advance_takeover(self) -> None:

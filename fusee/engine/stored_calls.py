@@ -4,22 +4,15 @@ Each call is one hidden run, whose ordinal is the call's number. Waiting calls h
 and refused calls another, so a new primary reads only those that wait.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.engine.runs.hidden_runs import record_in
 from fusee.engine.runs.run_state import records_of
-from fusee.engine.runs.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
+from fusee.engine.runs.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID, RunTable
 from fusee.record.kinds import CallStored
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.engine.runs.run_table import RunTable
 
 
 class StoredCallInfo(msgspec.Struct, frozen=True):

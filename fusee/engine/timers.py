@@ -4,8 +4,6 @@ Overdue timers fire in (due, shard, run, position) order, even after a long stop
 that recover the same log fire them in the same order.
 """
 
-from __future__ import annotations
-
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import Any, Protocol, cast
 
 from msgspec.structs import replace
 
@@ -24,18 +25,13 @@ from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import emit, logger
 from fusee.engine.ops.step import has_moved, is_lost, is_superseded
-from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from fusee.api.requests import Caller
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.eager_task import CallbackTask
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.sdk.current import CancelReason
-    from fusee.sdk.step import StepSpec
-
+from fusee.sdk.current import CancelReason, FullBuffer, RunningStep, decode_details, encode_details
+lazy from fusee.api.requests import Caller
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.eager_task import CallbackTask
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.step import StepSpec
+lazy from fusee.values.codec.changed_fields import differ_only_in_defaults
 
 LOGGER = logger("fusee")
 
@@ -404,9 +400,6 @@ class Attempt(ObservedStep):
 
     def _gets_given(self, given: bytes) -> bool:
         """Return whether today's arguments differ from the recorded ones only in defaults."""
-        # A late import (LI-1).
-        from fusee.values.codec.changed_fields import differ_only_in_defaults
-
         call, signature = self.task.call, self.spec.signature
         try:
             recorded = signature.encode_call(call.args, call.kwargs)

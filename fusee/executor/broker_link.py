@@ -1,23 +1,17 @@
 """The session over which the owner of remote steps talks to their broker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
+from collections.abc import Callable, Coroutine
 from contextvars import Context
 from itertools import count
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
-from fusee.api.requests import FOR_POOLS, OfferEventsRequest, OffersRequest
+from fusee.api.requests import FOR_POOLS, Caller, OfferEventsRequest, OffersRequest, Request
 from fusee.base.errors import EngineStopped, FuseeError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from fusee.api.requests import Caller, Request
-    from fusee.wire.calls import Offer, OfferEvent
+lazy from fusee.wire.calls import Offer, OfferEvent
 
 T = TypeVar("T")
 

@@ -5,17 +5,11 @@ It keeps its thread, because a driver may be blocked in a call that nothing can 
 attempts of that database must not take the lent slots, and so further ones are *held*.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.limits import STEP_THREADS_PER_SLOT_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.executor.attempt import Attempt
+lazy from fusee.executor.attempt import Attempt
 
 
 class Slots:

@@ -11,8 +11,6 @@ Until then the spare task waits on a future of its own. `_enter_task` and `_leav
 asyncio's documented hooks for code that drives tasks.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.tasks import _enter_task, _leave_task  # pyright: ignore[reportPrivateUsage]
 from collections.abc import Callable, Coroutine, Generator

@@ -4,19 +4,14 @@ Codecs and integrations are shared by all engines of a process. They report thro
 within a turn or a step, and an error must hold the run of that turn or step.
 """
 
-from __future__ import annotations
-
 from threading import get_ident
-from typing import TYPE_CHECKING
 
 from fusee.base.diagnostics.policy import entry_of
 from fusee.executor.attempt import Attempt
 from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from fusee.base.diagnostics.entry import Finding
-    from fusee.engine.core import Core
-    from fusee.executor.runner import StepRunner
+lazy from fusee.base.diagnostics.entry import Finding
+lazy from fusee.engine.core import Core
+lazy from fusee.executor.runner import StepRunner
 
 
 class FindingRouter:

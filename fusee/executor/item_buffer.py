@@ -4,21 +4,14 @@ Any thread may add items, and one consumer takes them. A writer waits while the 
 it runs at most `WINDOW_BYTES` and one item ahead of the log (SW-1).
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import KIB
-from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.streams.writes import Item
+from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, Item, batch_length
 
 WINDOW_BYTES = 64 * KIB
 

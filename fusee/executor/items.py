@@ -4,29 +4,22 @@ Functions add items to the buffers of their attempts, on any thread. One callbac
 of the application's loop appends them, and their commit makes room in the buffers (SW-1).
 """
 
-from __future__ import annotations
-
 import threading
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import deque
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from fusee.base.errors import StreamLimitExceeded
 from fusee.engine.commit_log import Pressure
 from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
 from fusee.engine.streams.writes import too_much, write_items
-from fusee.executor.attempt import refused_write
+from fusee.executor.attempt import Attempt, Items, refused_write
 from fusee.executor.item_buffer import ItemBuffer
 from fusee.io.host.wakeup import wake_loop
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.executor.attempt import Attempt, Items
-    from fusee.executor.reporter import Reporter
+lazy from fusee.engine.core import Core
+lazy from fusee.executor.reporter import Reporter
 
 RECHECK_S = 0.05
 """How often writers look for room while the run store lags, or after their reign has ended."""

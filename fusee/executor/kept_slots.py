@@ -4,17 +4,12 @@ A thread cannot be killed, so after a timeout or a termination it may work on. T
 queue must not work beside it. Most functions stop at once, so the checks begin early and slow down.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
+lazy import asyncio
 
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.executor.attempt import Attempt
+lazy from fusee.executor.attempt import Attempt
 
 LOGGER = logger("fusee")
 FIRST_CHECK_S, CHECK_S_MAX = 0.001, 0.25

@@ -13,18 +13,13 @@ On a busy machine the node's thread is late whatever the steps do, and fewer ste
 it. So a measurement counts as late only if this process's threads have used the CPU meanwhile.
 """
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
+lazy from fusee.base.clock import Clock
 
-    from fusee.base.clock import Clock
-
-    MeasureLag = Callable[[Callable[[int], None]], None]
+type MeasureLag = Callable[[Callable[[int], None]], None]
 
 BURST = 4
 """How many more steps may start after a measurement that was on time."""

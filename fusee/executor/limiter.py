@@ -1,23 +1,20 @@
 """Connect the table of permits to the runner's attempts and to the timers of its event loop."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable
+from typing import TypeVar
+lazy import asyncio
 
 from fusee.base.logging import logger
 from fusee.engine.steps.permits import PermitTable
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.record.kinds import LimitRule
 
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.attempt import Attempt
-    from fusee.record.kinds import LimitRule
-
-    T = TypeVar("T", bound=PermitTable[StepTask])
-    TableFactory = Callable[[Callable[[StepTask], None], Callable[[LimitRule, LimitRule], None]], T]
-    """Makes a table from its `on_grant` and `on_conflict`."""
+T = TypeVar("T", bound=PermitTable[StepTask])
+type TableFactory = Callable[
+    [Callable[[StepTask], None], Callable[[LimitRule, LimitRule], None]], T
+]
+"""Makes a table from its `on_grant` and `on_conflict`."""
 
 LOGGER = logger("fusee")
 DELAY_S_MIN = 0.0005

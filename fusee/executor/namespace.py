@@ -3,22 +3,15 @@
 The executor waits for it, rather than the step's function, which may be in a thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from contextvars import Context
-from typing import TYPE_CHECKING
 
-from fusee.api.requests import NamespaceRequest
+from fusee.api.requests import Caller, NamespaceRequest
 from fusee.base.errors import EngineStopped, NoQuorum, NotPrimary, OutcomeUnknown, Overloaded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.api.requests import Caller
-    from fusee.engine.core import Core
-    from fusee.executor.attempt import Attempt
+lazy from fusee.engine.core import Core
+lazy from fusee.executor.attempt import Attempt
 
 RETRY_S = 0.1
 

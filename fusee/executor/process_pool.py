@@ -6,8 +6,6 @@ thread that blocks on the worker's pipes, so the pool needs nothing from the eve
 `fusee.executor.worker` is the program that the workers run.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import pkgutil
@@ -15,11 +13,13 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, BinaryIO, Protocol
+from typing import Any, BinaryIO, Protocol
+lazy import asyncio
 
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.base.exceptions import add_note
@@ -41,19 +41,13 @@ from fusee.executor.worker import (
 )
 from fusee.io.host import fork
 from fusee.io.host.cpus import usable_cpus
-from fusee.io.host.thread_pool import StepThreads
+from fusee.io.host.thread_pool import OnResult, StepThreads
 from fusee.io.host.wakeup import wake_loop
 from fusee.values.failure.encode import decode_failure
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.io.host.thread_pool import OnResult
-    from fusee.sdk.current import CancelReason, FullBuffer
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.step import StepSpec
+lazy from fusee.sdk.current import CancelReason, FullBuffer
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.step import StepSpec
 
 LOGGER = logger("fusee")
 FRAMEWORKS: dict[str, Callable[[], Callable[[], object]]] = {}

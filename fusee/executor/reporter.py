@@ -1,9 +1,8 @@
 """Tell the engine what an attempt has done, wherever its function runs."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed, StreamLimitExceeded
@@ -17,12 +16,9 @@ from fusee.engine.steps.heartbeats import record_details
 from fusee.executor.unstorable import is_unstorable, mark_unstorable, unstorable_text
 from fusee.record.kinds import Outcome
 from fusee.values.codec.payload import large_payload
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
-    from fusee.engine.core import Core
-    from fusee.executor.attempt import Attempt
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.streams.writes import restart_step
+lazy from fusee.executor.attempt import Attempt
 
 LOGGER = logger("fusee")
 _VALUE = Outcome.VALUE  # Looking up an enum member is slow.
@@ -150,8 +146,6 @@ class Reporter:
 
     def restart(self, attempt: Attempt, writer: str = "") -> bool:
         """Give readers the restart markers of a step. If they do not fit, fail it instead."""
-        from fusee.engine.streams.writes import restart_step  # A late import (LI-1).
-
         try:
             restart_step(self._core, attempt.task, writer)
         except StreamLimitExceeded as error:

@@ -19,15 +19,14 @@ An attempt of a pool waits in `RemoteAttempts` instead of a queue, and a step wo
 function. It never counts as running here, so closing and moves do not wait for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
 from _thread import get_ident
 from collections import deque
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Any
+from contextvars import Context as VarContext
+from typing import Any
 
 from fusee.base.errors import (
     HeartbeatTimeout,
@@ -38,6 +37,7 @@ from fusee.base.exits import ends_process
 from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import (
     Attempt,
+    Items,
     MayNotAct,
     StillInDoubt,
     is_caused_by_shutdown,
@@ -45,31 +45,24 @@ from fusee.executor.attempt import (
 )
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.kept_slots import KeptSlots
-from fusee.executor.limiter import Limiter
+from fusee.executor.limiter import Limiter, T, TableFactory
 from fusee.executor.reporter import Reporter
 from fusee.executor.timeouts import TimeoutMonitor
 from fusee.io.host.wakeup import wake_loop
-from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from contextvars import Context as VarContext
-
-    from fusee.api.requests import Caller
-    from fusee.engine.core import Core
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.at_most_once import BeginningAttempts
-    from fusee.executor.attempt import Items
-    from fusee.executor.database_slots import DatabaseSlots, Slots
-    from fusee.executor.items import ItemAppender
-    from fusee.executor.lag_admission import LagAdmission, MeasureLag
-    from fusee.executor.limiter import T, TableFactory
-    from fusee.executor.namespace import NamespaceWait
-    from fusee.executor.pools import RemoteAttempts
-    from fusee.executor.process_pool import ProcessPool, ProcessSettings
-    from fusee.io.host.environment import Environment, Threads
-    from fusee.sdk.current import CancelReason
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.step import StepSpec
+from fusee.sdk.current import CURRENT, CancelReason
+lazy from fusee.api.requests import Caller
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.at_most_once import BeginningAttempts
+lazy from fusee.executor.database_slots import DatabaseSlots, Slots
+lazy from fusee.executor.items import ItemAppender
+lazy from fusee.executor.lag_admission import LagAdmission, MeasureLag
+lazy from fusee.executor.namespace import NamespaceWait
+lazy from fusee.executor.pools import RemoteAttempts
+lazy from fusee.executor.process_pool import ProcessPool, ProcessSettings
+lazy from fusee.io.host.environment import Environment, Threads
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.step import StepSpec
 
 _JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
 """Results of these classes are spared the slow test for an awaitable."""
@@ -196,8 +189,6 @@ class StepRunner:
 
     def admit_by_lag(self, measure: MeasureLag) -> None:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
-        from fusee.executor.lag_admission import LagAdmission  # A late import (LI-1).
-
         self.measure_lag = measure
         clock, cpu_ns = self._environment.clock, self._threads.cpu_ns
         self._admission = LagAdmission(measure, cpu_ns, self._loop, clock, self.start_waiting)
@@ -259,8 +250,6 @@ class StepRunner:
                 self._begin(attempt, waiting)
 
     def _open_namespace(self) -> NamespaceWait:
-        from fusee.executor.namespace import NamespaceWait  # Most applications need none.
-
         self._namespace = NamespaceWait(
             self._core, self.caller, self._loop, self._resume, self._reporter.fail
         )
@@ -276,8 +265,6 @@ class StepRunner:
     def _database_of(self, attempt: Attempt) -> DatabaseSlots:
         spec = attempt.spec
         if (database := self._databases.get(spec.database)) is None:
-            from fusee.executor.database_slots import DatabaseSlots, Slots  # A late import (LI-1).
-
             size = self._async_max if spec.is_async else self._sync_max
             resize = functools.partial(self._resize, is_async=spec.is_async)
             queue = self._waiting_async if spec.is_async else self._waiting_sync
@@ -509,8 +496,6 @@ class StepRunner:
     def open_items(self, attempt: Attempt) -> Items:
         """Return the items of an attempt, and create them at its first write. Thread-safe."""
         if self._appender is None:  # Two threads may each make one, which does no harm.
-            from fusee.executor.items import ItemAppender  # A late import (LI-1).
-
             entropy = self._environment.entropy
             self._appender = ItemAppender(
                 self._reporter, self._stop_writer, self._core, self._loop, self._thread_id, entropy
@@ -530,8 +515,6 @@ class StepRunner:
 
     def _fails_once(self, attempt: Attempt) -> bool:
         if self._beginning is None:
-            from fusee.executor.at_most_once import BeginningAttempts  # A late import (LI-1).
-
             self._beginning = BeginningAttempts(
                 self._core, self._loop, self._reporter, self._begin_recorded, self._end_uncalled
             )
@@ -582,8 +565,6 @@ class StepRunner:
     def open_pools(self) -> RemoteAttempts:
         """Return the attempts that belong to pools."""
         if self._remote is None:
-            from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
-
             self._remote = RemoteAttempts(
                 self._core,
                 self.caller,
@@ -730,9 +711,6 @@ class StepRunner:
 
     def _open_processes(self) -> ProcessPool[Attempt]:
         if self._processes is None:
-            # Loaded here: most applications never need subprocess and pickle.
-            from fusee.executor.process_pool import ProcessPool
-
             self._processes = ProcessPool(
                 self._loop,
                 self._processes_max,

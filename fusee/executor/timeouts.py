@@ -8,21 +8,15 @@ Counting checks instead of reading a clock has a purpose. If the process is susp
 blocked, the whole pause counts as one check, so the attempts do not all fail afterwards (HB-2).
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from fusee.base.errors import HeartbeatTimeout, StepTimeout
 from fusee.engine.steps.heartbeats import record_interval_s
 from fusee.io.host.wakeup import wake_loop
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.executor.attempt import Attempt
-    from fusee.executor.reporter import Reporter
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.executor.reporter import Reporter
 
 CHECKS_PER_TIMEOUT = 6
 DECORATOR_GRACE_S = 10.0

@@ -4,8 +4,6 @@ The opening of its message marks such an error. Unlike a new field, that passes 
 and step workers to an engine of any release.
 """
 
-from __future__ import annotations
-
 import re
 
 from fusee.base.errors import PayloadError, StepFailed

@@ -11,8 +11,6 @@ process is gone. `fusee.executor.process_pool` is the other side. Both ends belo
 so they may use pickle; nothing here is stored or sent to another machine.
 """
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os
@@ -21,10 +19,11 @@ import runpy
 import signal
 import sys
 import time
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from threading import Lock, Thread, Timer
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, BinaryIO, Literal, NamedTuple
+from typing import Any, BinaryIO, Literal, NamedTuple
 
 from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EncodeError
@@ -34,14 +33,9 @@ from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import unstorable_text
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
-from fusee.sdk.current import CURRENT, decode_details, encode_details
+from fusee.sdk.current import CURRENT, CancelReason, decode_details, encode_details
 from fusee.values.failure.encode import encode_failure
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.sdk.current import CancelReason
 
 MAIN_ALIAS = "__mp_main__"
 """The name of the application's main module in a worker. `multiprocessing` uses the same one."""

@@ -1,14 +1,10 @@
 """Read from bytecode which arguments a call passes. `sys.monitoring` reports only the first."""
 
-from __future__ import annotations
-
 import dis
 from functools import lru_cache
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from types import CodeType
+from types import CodeType
+from typing import NamedTuple
 
 SITES_MAX = 1_024
 

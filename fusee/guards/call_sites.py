@@ -4,27 +4,21 @@ Each call site of the process reports its first call. Unless that call is such a
 application or by a proxy, Python then switches the site off, and it runs at full speed (GD-4).
 """
 
-from __future__ import annotations
-
 import atexit
 import sys
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from types import CodeType, FrameType
+from typing import Any
 
 from fusee.base.logging import logger
 from fusee.guards.arguments import arguments_at
 from fusee.guards.callers import add_workflow_packages, module_of, origin_of, running_activation
 from fusee.guards.default_factories import DefaultFactories, class_with_varying_default
 from fusee.guards.findings import check_read
-from fusee.guards.reads import STRFTIME, URANDOM, read_of
+from fusee.guards.reads import STRFTIME, URANDOM, Read, read_of
 from fusee.loop.tracers import OWN_TOOL
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import CodeType, FrameType
-
-    from fusee.guards.reads import Read
-
-    Observer = Callable[[Read, FrameType], None]
+type Observer = Callable[[Read, FrameType], None]
 
 _MONITORING = sys.monitoring
 _TOOLS = (4, 3, 5)

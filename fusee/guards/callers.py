@@ -1,20 +1,16 @@
 """Tell from the stack whether the application's workflow code has made a call (GD-2)."""
 
-from __future__ import annotations
-
 import gc
 import os
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from functools import lru_cache
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Literal, cast
+from types import FrameType
+from typing import Any, Literal, cast
 
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.sdk.activation import Activation
 from fusee.values.main_module import workflow_modules
-
-if TYPE_CHECKING:
-    from types import FrameType
 
 Origin = Literal["application", "proxy", "library", "fusee"]
 """Whose code a frame runs. A proxy reads the time or draws a value for its caller."""

@@ -5,14 +5,13 @@ the class. For a struct or a pydantic dataclass, the bytecode shows which fields
 out. A model also takes dicts and nested values, so the guard looks at the finished instance.
 """
 
-from __future__ import annotations
-
 import sys
 from _thread import get_ident
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from inspect import CO_VARKEYWORDS
-from types import FunctionType, MethodType
-from typing import TYPE_CHECKING, Any, get_args
+from types import CodeType, FrameType, FunctionType, MethodType
+from typing import Any, get_args
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -20,15 +19,9 @@ import msgspec
 from fusee.guards.arguments import arguments_at
 from fusee.guards.callers import running_activation
 from fusee.guards.findings import check_read
-from fusee.guards.reads import read_of
+from fusee.guards.reads import Read, read_of
 from fusee.values.codec.plan import class_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from types import CodeType, FrameType
-
-    from fusee.guards.reads import Read
-    from fusee.sdk.activation import Activation
+lazy from fusee.sdk.activation import Activation
 
 _MODEL_FIELDS = "__pydantic_fields__"
 _VALIDATORS = ("model_validate", "model_validate_json", "model_validate_strings")

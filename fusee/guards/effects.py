@@ -3,8 +3,6 @@
 Python's audit events precede these calls, in whichever library they are.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import sys

@@ -3,25 +3,20 @@
 The engine reads the source only after a guard has seen such a call. Without source, none is exempt.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 from functools import lru_cache
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, override
+from types import CodeType, FrameType
+from typing import Literal, override
 
 from fusee.guards.arguments import SITES_MAX
 from fusee.guards.callers import origin_of
 from fusee.lint.sources import UNREADABLE, Function, Module, Project, is_ignored_in
 from fusee.lint.uses import is_only_logged
 from fusee.lint.workflow_code import WorkflowFunction
-
-if TYPE_CHECKING:
-    from types import CodeType, FrameType
-
-    from fusee.lint.finding import Rule
+lazy from fusee.lint.finding import Rule
 
 _Use = Literal["logged", "returned", "used"]
 

@@ -1,9 +1,7 @@
 """Report what a guard has seen, and stop the run's code if that is an error (GD-1, GD-3)."""
 
-from __future__ import annotations
-
 from itertools import takewhile
-from typing import TYPE_CHECKING
+from types import FrameType
 
 from msgspec.structs import replace
 
@@ -22,12 +20,8 @@ from fusee.lint.finding import Rule
 from fusee.loop.evict import Evicted
 from fusee.sdk.new_code import executes_new_code
 from fusee.sdk.source import place_text
-
-if TYPE_CHECKING:
-    from types import FrameType
-
-    from fusee.guards.reads import Read
-    from fusee.sdk.activation import Activation
+lazy from fusee.guards.reads import Read
+lazy from fusee.sdk.activation import Activation
 
 _EFFECT = "effect-in-workflow"
 

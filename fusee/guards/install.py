@@ -1,7 +1,5 @@
 """Turn the guards on for the whole process."""
 
-from __future__ import annotations
-
 from fusee.base.language import is_host
 from fusee.guards import call_sites, effects
 

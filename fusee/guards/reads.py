@@ -1,7 +1,5 @@
 """Recognize the functions whose results differ on replay. Nothing here runs a user's code."""
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -9,10 +9,11 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from msgspec import UNSET, Raw, Struct
 
@@ -27,22 +28,16 @@ from fusee.executor.eager_task import CallbackTask
 from fusee.executor.unstorable import mark_unstorable, unstorable_text
 from fusee.host.diagnostics import report
 from fusee.host.messages import outgoing, terms
-from fusee.host.messages.incoming import Diagnostic
+from fusee.host.messages.incoming import Diagnostic, Finish, Heartbeat, Write
 from fusee.host.values import ABSENT, error_of, exception_of, raw_of
-from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.host.codecs import Codecs
-    from fusee.host.look_ahead import Offer
-    from fusee.host.messages.incoming import Finish, Heartbeat, Write
-    from fusee.host.pipe import Pipe
-    from fusee.host.stored_inputs import StoredInputs
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.sdk.current import FullBuffer
-    from fusee.step_worker.job import Job
+from fusee.sdk.current import CURRENT, FullBuffer
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.host.codecs import Codecs
+lazy from fusee.host.look_ahead import Offer
+lazy from fusee.host.pipe import Pipe
+lazy from fusee.host.stored_inputs import StoredInputs
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.step_worker.job import Job
 
 WRITES_MAX = 100
 """How many writes of one attempt may wait for their answer."""

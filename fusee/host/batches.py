@@ -5,30 +5,23 @@ program stops after any turn whose commands could make something else come first
 almost always confirms what the program has taken. Otherwise the run is replayed without batches.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Mapping
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from msgspec import Raw
 
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, MIB, OPERATIONS_ENOUGH
 from fusee.engine.program import OpResult
 from fusee.host.messages.events import Result
-from fusee.record.kinds import OpKind, Outcome, Scheduled
+from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
+lazy from fusee.host.codecs import RawCodec
+lazy from fusee.host.messages.incoming import Commands
+lazy from fusee.host.messages.outgoing import Turn
+lazy from fusee.journal.history import History
+lazy from fusee.sdk.activation import Activation
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from fusee.host.codecs import RawCodec
-    from fusee.host.messages.incoming import Commands
-    from fusee.host.messages.outgoing import Turn
-    from fusee.journal.history import History
-    from fusee.record.kinds import Completed
-    from fusee.sdk.activation import Activation
-
-    _Upcoming = Iterator[tuple[int, OpResult | Completed, int]]
-    """For each outcome: its operation's ID, the outcome, and the bytes of the calls before it."""
+type _Upcoming = Iterator[tuple[int, OpResult | Completed, int]]
+"""For each outcome: its operation's ID, the outcome, and the bytes of the calls before it."""
 
 RESULTS_MIN, RESULTS_MAX = 4, 256
 """A batch has twice as many results as the program has taken of the last one, within these."""

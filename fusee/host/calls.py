@@ -1,14 +1,14 @@
 """Pass the program's calls to the application of the HTTP API, without a socket."""
 
-from __future__ import annotations
-
 import asyncio
 import re
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Awaitable, Callable
+from typing import Any, cast
 from urllib.parse import unquote
 
 import msgspec
 from msgspec import Raw
+lazy from starlette.types import Message
 
 from fusee.api.requests import FROM_SDK
 from fusee.base.logging import logger
@@ -22,16 +22,10 @@ from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api, with_field_names
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.identity import Identity
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from starlette.types import Message
-
-    from fusee.host.codecs import Codecs
-    from fusee.host.pipe import Pipe
-    from fusee.web.access import AccessPolicy
-    from fusee.web.target import WebTarget
+lazy from fusee.host.codecs import Codecs
+lazy from fusee.host.pipe import Pipe
+lazy from fusee.web.access import AccessPolicy
+lazy from fusee.web.target import WebTarget
 
 LOGGER = logger("fusee")
 CALLS_MAX = 100_000

@@ -1,10 +1,8 @@
 """Have the program check input with its schemas, where Python would check an annotation."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from msgspec import Raw
 
@@ -15,9 +13,7 @@ from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
 from fusee.sdk.messages import Signal
 from fusee.values.codec.payload import Codec
-
-if TYPE_CHECKING:
-    from fusee.host.codecs import RawCodec
+lazy from fusee.host.codecs import RawCodec
 
 Exchange = Callable[[Check], list[AnyCommand]]
 """Sends an event, and returns the program's commands."""

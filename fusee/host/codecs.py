@@ -4,12 +4,11 @@ In the host, such a value is a `Raw` in the form that the program reads and writ
 the same text, unless the value has the key of a tag.
 """
 
-from __future__ import annotations
-
 import re
 import sys
+from collections.abc import Collection
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from msgspec import Raw
@@ -22,11 +21,7 @@ from fusee.sdk.streams import Stream
 from fusee.values.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
 from fusee.values.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.values.codec.tags import ANY
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from fusee.values.codec.plan import JsonSource
+lazy from fusee.values.codec.plan import JsonSource
 
 NULL = Raw(b"null")
 _NULLS = (b"", b"null")

@@ -3,9 +3,8 @@
 They check nothing, so a schema that cannot be shown is left out, and does not stop the engine.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Iterable
+from typing import Any, cast
 
 import msgspec
 
@@ -14,14 +13,9 @@ from fusee.base.limits import WEB_NESTING_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_name
 from fusee.values.codec.parsed_json import is_too_deep
-from fusee.values.codec.schema_definitions import DEFINITIONS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.host.messages.schemas import CallSchemas
-    from fusee.sdk.registry import Registry
-    from fusee.values.codec.schema_definitions import Schema
+from fusee.values.codec.schema_definitions import DEFINITIONS, Schema
+lazy from fusee.host.messages.schemas import CallSchemas
+lazy from fusee.sdk.registry import Registry
 
 LOGGER = logger("fusee")
 _TABLES = {"signal": "signals", "query": "queries", "update": "updates"}

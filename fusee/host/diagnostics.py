@@ -4,21 +4,16 @@ Standard error keeps the lines of the command `log`, what the host says just bef
 lines while the program is blocked or far behind with its reading.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.logging import CODE_FIELD, PROCESS, diagnose_definition, logger
 from fusee.host.messages import outgoing
 from fusee.runtime.config import EngineConfig, policy_of
-
-if TYPE_CHECKING:
-    from fusee.base.diagnostics.policy import Policy
-    from fusee.host.messages import incoming
-    from fusee.host.pipe import Pipe
+lazy from fusee.base.diagnostics.policy import Policy
+lazy from fusee.host.messages import incoming
+lazy from fusee.host.pipe import Pipe
 
 LOGGER = logger("fusee")
 

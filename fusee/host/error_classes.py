@@ -1,15 +1,8 @@
 """Compare the classes as which a program restores an error with those that it first saw (J-25)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.host.messages.commands import ErrorClasses
+from fusee.host.messages.commands import AnyCommand, ErrorClasses
 from fusee.sdk.ops.seen_errors import first_seen, record_classes, report_loss
-
-if TYPE_CHECKING:
-    from fusee.host.messages.commands import AnyCommand
-    from fusee.sdk.activation import Activation
+lazy from fusee.sdk.activation import Activation
 
 
 def review_classes(activation: Activation, position: int, commands: list[AnyCommand]) -> None:

@@ -4,14 +4,10 @@ The host's loop waits for each turn, so it is blocked whenever the program is. T
 the program's stack. It knows only the running attempts, and what Linux shows of the process.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from typing import Final
 
 _TRACED: Final = re.compile(rb"^TracerPid:\s*[1-9]", re.MULTILINE)
 """gdb, lldb and Delve trace the process."""

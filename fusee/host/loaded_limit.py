@@ -1,18 +1,12 @@
 """Park idle runs early when the program has more runs loaded than it wants."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Mapping
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.engine.residency.park import can_park
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.host.runs import HostedRun
-    from fusee.runtime.lifecycle import Runtime
+lazy from fusee.host.runs import HostedRun
+lazy from fusee.runtime.lifecycle import Runtime
 
 _SPARE = 8
 """This share of the limit is freed too, so that the runs are not sorted for each new one."""

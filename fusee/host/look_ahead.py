@@ -12,20 +12,15 @@ is therefore replayed. A run with handlers is left out, because its messages wou
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from msgspec import Struct
 
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, OPERATIONS_ENOUGH, PAYLOAD_BYTES_MAX
 from fusee.engine.program import OpResult
-from fusee.record.kinds import OpKind, Outcome
-
-if TYPE_CHECKING:
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.host.codecs import RawCodec
-    from fusee.host.messages.incoming import Commands
-    from fusee.record.kinds import Completed
-    from fusee.sdk.activation import Activation
+from fusee.record.kinds import Completed, OpKind, Outcome
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.host.codecs import RawCodec
+lazy from fusee.host.messages.incoming import Commands
+lazy from fusee.sdk.activation import Activation
 
 RUNS_AHEAD_MAX = 32
 _EARLY_BYTES_MAX = JOURNAL_BYTES_ENOUGH - PAYLOAD_BYTES_MAX

@@ -1,18 +1,18 @@
 """Call the program's operations on a run's `Context`."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
+lazy from msgspec import Raw
 
 from fusee.base.durations import instant
 from fusee.base.names import check_name
 from fusee.engine.turns.accepted_inputs import mark_unchecked
-from fusee.host.attempts import OPERATION, hosted_start, hosted_step
-from fusee.host.checks import checked_signal
-from fusee.host.codecs import NULL
+from fusee.host.attempts import OPERATION, Closures, hosted_start, hosted_step
+from fusee.host.checks import Exchange, checked_signal
+from fusee.host.codecs import NULL, Codecs
 from fusee.host.messages import commands, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.signatures import StepSignature
@@ -22,21 +22,12 @@ from fusee.sdk.ops.races import catch_up
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
 from fusee.values.codec.exact import rounded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from msgspec import Raw
-
-    from fusee.host.attempts import Closures
-    from fusee.host.checks import Exchange
-    from fusee.host.codecs import Codecs
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.context import Context
-    from fusee.sdk.messages import Signal
-    from fusee.sdk.op import Op
-    from fusee.sdk.ops.children import Child
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.context import Context
+lazy from fusee.sdk.messages import Signal
+lazy from fusee.sdk.op import Op
+lazy from fusee.sdk.ops.children import Child
+lazy from fusee.sdk.workflow import Workflow
 
 _NOT_GIVEN = (None,) * 8
 _step_name = lru_cache(maxsize=1024)(partial(check_name, what="step name"))

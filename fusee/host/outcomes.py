@@ -4,22 +4,17 @@ A wait for that takes no position. A replay delivers the operation's outcome in 
 and so ends the wait in the same turn.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.host.messages import events, terms
 from fusee.host.values import error_of, raw_of
 from fusee.loop.tasks import WorkflowFuture
 from fusee.record.kinds import OP_TRAITS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.host.messages.commands import AwaitOutcome
-    from fusee.loop.workflow_loop import WorkflowLoop
-    from fusee.sdk.op import Op
+lazy from fusee.host.messages.commands import AwaitOutcome
+lazy from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.sdk.op import Op
 
 
 class Outcomes:

@@ -7,8 +7,6 @@ If the program is gone or breaks the protocol, the process ends at once, as in a
 close could record something that the program has not decided.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os
@@ -16,11 +14,12 @@ import select
 import sys
 import time
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from io import BytesIO
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import msgspec
 
@@ -31,11 +30,7 @@ from fusee.host.messages.incoming import AnyMessage, Commands
 from fusee.host.messages.terms import Error
 from fusee.io.host.busy_poll import BusyPoller
 from fusee.web.values import has_half_pair
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.host.look_ahead import Offer
+lazy from fusee.host.look_ahead import Offer
 
 LOGGER = logger("fusee")
 LINE_BYTES_MAX = 64 * MIB

@@ -1,26 +1,17 @@
 """Run the attempts of pools in the program, for a host that is a step worker or serves pools."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec import Raw
 
 from fusee.api.step_documents import GIVEN_BACK
 from fusee.base.errors import FuseeError, PayloadError, StepCancelled
 from fusee.base.names import check_name
-from fusee.host.attempts import value_of
+from fusee.host.attempts import Attempts, value_of
 from fusee.host.messages import outgoing
 from fusee.host.messages.terms import NO_VALUE
-from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
-from fusee.step_worker.serving import Serving
-
-if TYPE_CHECKING:
-    from fusee.host.attempts import Attempts
-    from fusee.host.codecs import Codecs
-    from fusee.host.messages.incoming import Serve
-    from fusee.step_worker.job import Job
-    from fusee.step_worker.serving import RunForeign
+from fusee.step_worker.job import Job, outcome_of, raised, returned, unrecorded
+from fusee.step_worker.serving import RunForeign, Serving
+lazy from fusee.host.codecs import Codecs
+lazy from fusee.host.messages.incoming import Serve
 
 
 def serving_of(message: Serve, run: RunForeign) -> Serving:

@@ -4,11 +4,10 @@ An executable or an archive may be too large to read at each start. Both usually
 their contents already: the linker's build ID, and the checksums in the index of a JAR.
 """
 
-from __future__ import annotations
-
 import os
 import struct
-from typing import TYPE_CHECKING, BinaryIO
+from collections.abc import Iterator, Sequence
+from typing import BinaryIO
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import MIB
@@ -20,9 +19,6 @@ from fusee.io.host.build_digest import (
     digest_of_files,
     files_in,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 PATHS_MAX = 1_000
 READ_BYTES_MAX = 16 * MIB

@@ -1,9 +1,8 @@
 """Answer starts, and the long waits for results and for items, without the web layer."""
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
+
+lazy from msgspec import Raw
 
 from fusee.api.requests import OFFSET_MAX, ReadItemsRequest, ResultRequest, StartRequest
 from fusee.base.checksum import hash128
@@ -21,14 +20,10 @@ from fusee.web.api.routes.runs import result_of
 from fusee.web.api.routes.starts import StartResponse
 from fusee.web.stream_events import read_page
 from fusee.web.values import parse_json, payload_of, with_digits
-
-if TYPE_CHECKING:
-    from msgspec import Raw
-
-    from fusee.engine.reports.page_types import ItemEntry
-    from fusee.host.messages.incoming import AwaitResult, Read, Start
-    from fusee.web.api.schemas import ResultResponse
-    from fusee.web.target import WebTarget
+lazy from fusee.engine.reports.page_types import ItemEntry
+lazy from fusee.host.messages.incoming import AwaitResult, Read, Start
+lazy from fusee.web.api.schemas import ResultResponse
+lazy from fusee.web.target import WebTarget
 
 _CODECS = Codecs(is_plain=False)
 

@@ -11,16 +11,12 @@ If the program leaves out the field `effect` although a schema may have changed 
 marker says `unknown`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import NamedTuple, cast
 
 from fusee.base.errors import NonDeterminism
 from fusee.host.messages import commands, events, incoming, terms
 from fusee.sdk.ops.patches import is_past_journal
-
-if TYPE_CHECKING:
-    from fusee.sdk.activation import Activation
+lazy from fusee.sdk.activation import Activation
 
 _PATCH = "fusee-schema"
 """The TypeScript SDK's own patch for a changed or refused value, and the prefix of the markers."""

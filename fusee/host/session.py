@@ -7,15 +7,14 @@ The program's steps may outlive the host. So when a worker's host dies, its shar
 worker only after its lease has expired.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
+from collections.abc import Coroutine
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -49,18 +48,22 @@ from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.environment import Environment
 from fusee.node.node_thread import new_loop
 from fusee.runtime.backends.standalone import OpenProgress
-from fusee.runtime.config import MEMORY, policy_of
+from fusee.runtime.config import MEMORY, EngineConfig, policy_of
 from fusee.runtime.config_loader import load_config, load_process_config
 from fusee.telemetry.export import exporting
 from fusee.values.failure.recorded import text_of
 from fusee.web import is_installed
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.host.calls import Calls
+lazy from fusee.host.simulation.pipe import SimulationPipe
+lazy from fusee.host.simulation.session import simulate
+lazy from fusee.host.step_worker import HostedStepWorker
+lazy from fusee.offline.directory import check_directory
+lazy from fusee.replay.runs import ReplayOptions
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.sdk.workflow import Workflow
+lazy from fusee.testing.replay.worker import replay_directory
+lazy from fusee.web.target import EngineTarget
+lazy from fusee.worker.backend import worker_opener
 
 _CHECK_S = 0.2
 """How often the host looks whether its engine has stopped."""
@@ -98,8 +101,6 @@ async def _serve(input_fd: int, output_fd: int) -> None:
         attempts = Attempts(pipe, opening.clock, Codecs.of(opening.features))
         last: outgoing.AnyMessage = outgoing.Closed()
         if opening.work is not None:
-            from fusee.host.step_worker import HostedStepWorker  # An engine needs none of it.
-
             attach(PROCESS)
             await HostedStepWorker(pipe, attempts, opening.work, process_config).run()
         elif opening.replay is None:
@@ -162,9 +163,6 @@ def _require_web() -> None:
 
 def _simulate(greeted: Pipe, opening: incoming.Open) -> NoReturn:
     _require_web()
-    from fusee.host.simulation.pipe import SimulationPipe  # Only tests simulate.
-    from fusee.host.simulation.session import simulate
-
     pipe = SimulationPipe(greeted)
     try:
         begin_diagnostics(pipe, opening, load_process_config(opening.settings))
@@ -179,10 +177,6 @@ def _simulate(greeted: Pipe, opening: incoming.Open) -> NoReturn:
 def _replay(
     directory: Path, workflows: list[Workflow[Any, Any]], config: EngineConfig, features: list[str]
 ) -> outgoing.Replayed:
-    from fusee.offline.directory import check_directory  # Only tests replay.
-    from fusee.replay.runs import ReplayOptions
-    from fusee.testing.replay.worker import replay_directory
-
     check_directory(directory)
     key_file = config.encryption_key_file
     keys = read_key_file(key_file) if key_file else []
@@ -203,9 +197,6 @@ class Session:
 
     def __init__(self, pipe: Pipe, attempts: Attempts, opening: incoming.Open) -> None:
         _require_web()
-        from fusee.host.calls import Calls
-        from fusee.web.target import EngineTarget
-
         self._pipe = pipe
         self._attempts = attempts
         self._runs, workflows = define(pipe, attempts, opening)
@@ -240,8 +231,6 @@ class Session:
             environment = Environment(self._clock, park_after_s=_NEVER_S, is_host=True)
             config = replace(config, blocked_after=None)
         if is_server_url(config):
-            from fusee.worker.backend import worker_opener  # The other modes need none of it.
-
             opener = worker_opener(config, registry, environment, self._progress, cipher=cipher)
         elif opening.workflows is None:
             raise ConfigError("only the client of a server may leave out its workflows")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from inspect import Parameter
 
 import msgspec
+lazy from msgspec import Raw
 
 from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.host.messages.terms import NO_VALUE
@@ -13,14 +16,7 @@ from fusee.host.values import ABSENT, arguments_of, raw_of
 from fusee.values.codec.members import read_members
 from fusee.values.codec.payload import too_large
 from fusee.values.codec.signature import CallSignature
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-    from inspect import Parameter
-
-    from msgspec import Raw
-
-    from fusee.host.codecs import Codecs
+lazy from fusee.host.codecs import Codecs
 
 OWN_START: ContextVar[tuple[str, bytes, bool]] = ContextVar(
     "fusee_own_start", default=("", b"", False)

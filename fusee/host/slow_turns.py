@@ -3,8 +3,6 @@
 One slow turn proves nothing about the code: a class may load, or the machine may be starved.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 TRIES_MAX: Final = 3

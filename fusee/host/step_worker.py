@@ -1,11 +1,8 @@
 """A host as a step worker. It polls as `fusee work` does, and the program runs the functions."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError, EngineStopped
@@ -18,13 +15,11 @@ from fusee.host.pool_attempts import run_in_program
 from fusee.io.encryption.keys import cipher_of, read_key_file
 from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
-
-if TYPE_CHECKING:
-    from fusee.host.attempts import Attempts
-    from fusee.host.messages.terms import WorkFields
-    from fusee.host.pipe import Pipe
-    from fusee.runtime.config import EngineConfig
-    from fusee.step_worker.job import Job
+lazy from fusee.host.attempts import Attempts
+lazy from fusee.host.messages.terms import WorkFields
+lazy from fusee.host.pipe import Pipe
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.step_worker.job import Job
 
 _HUNG = (
     "a step's function goes on long after it was asked to stop, and the log names it; restart the"

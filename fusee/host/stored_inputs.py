@@ -1,11 +1,12 @@
 """Hold a run whose program refuses an input that an earlier build has accepted (J-27)."""
 
-from __future__ import annotations
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
 
-from typing import TYPE_CHECKING
+lazy from msgspec import Raw
 
 from fusee.base.errors import DecodeError
-from fusee.engine.runs.run_state import AttemptState
+from fusee.engine.runs.run_state import AttemptState, RunState
 from fusee.engine.turns.accepted_inputs import (
     Refusal,
     unreadable_input,
@@ -16,22 +17,13 @@ from fusee.host.messages.commands import Answer, Fail
 from fusee.host.messages.events import Check
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.values import raw_of
-from fusee.sdk.op import StepOp
+from fusee.sdk.op import Op, StepOp
 from fusee.values.failure.recorded import text_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-    from typing import Any
-
-    from msgspec import Raw
-
-    from fusee.base.diagnostics.entry import Finding
-    from fusee.engine.runs.run_state import RunState
-    from fusee.executor.attempt import Attempt
-    from fusee.host.checks import Exchange
-    from fusee.host.messages.incoming import Commands
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.op import Op
+lazy from fusee.base.diagnostics.entry import Finding
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.host.checks import Exchange
+lazy from fusee.host.messages.incoming import Commands
+lazy from fusee.sdk.activation import Activation
 
 
 class StoredInputs:

@@ -4,17 +4,12 @@ Work during a skip can push a timer just past the skip's end. That timer fires t
 at most a thousandth of the duration, and by at most 0.5 s.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
-from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
 from fusee.io.host.clock import SystemClock
-
-if TYPE_CHECKING:
-    from fusee.runtime.lifecycle import Runtime
+lazy from fusee.runtime.lifecycle import Runtime
 
 LOGGER = logger("fusee")
 _LOOK_S = 0.001

@@ -6,15 +6,9 @@ it replays the run again. The list then has the times that are known to be right
 turn has the time that its reads most likely get.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.journal.time_reads import OtherTimesNeeded, TimeHints, time_in
-
-if TYPE_CHECKING:
-    from fusee.host.messages.events import Recorded
-    from fusee.sdk.activation import Activation
+lazy from fusee.host.messages.events import Recorded
+lazy from fusee.sdk.activation import Activation
 
 _REPEATS_MAX = 10
 """Deterministic code needs two or three. The last replay counts, whatever times it has used."""

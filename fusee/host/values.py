@@ -1,17 +1,15 @@
 """Convert the program's values, errors and options to Python's, and back."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from msgspec import Raw
 
 from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.host.messages.terms import NO_VALUE, Error, RetryFields
+from fusee.host.messages.terms import NO_VALUE, Error, LimitFields, QueueFields, RetryFields
 from fusee.sdk.limits import Limit, RateLimit
-from fusee.sdk.ops.search import SearchKey
+from fusee.sdk.ops.search import SearchChange, SearchKey
 from fusee.sdk.queues import Queue
 from fusee.sdk.retry import Retry
 from fusee.values.failure.exact_fields import (
@@ -22,10 +20,6 @@ from fusee.values.failure.exact_fields import (
 )
 from fusee.values.failure.recorded import STACK_MARK, text_of
 from fusee.web.api.search_values import Search, changes_of
-
-if TYPE_CHECKING:
-    from fusee.host.messages.terms import LimitFields, QueueFields
-    from fusee.sdk.ops.search import SearchChange
 
 
 class _Absent:

@@ -1,9 +1,7 @@
 """The program's workflows, as the engine registers them."""
 
-from __future__ import annotations
-
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from msgspec import UNSET
 
@@ -19,13 +17,12 @@ from fusee.record.kinds import RETENTION_S
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from fusee.values.codec.signature import CallSignature
-
-if TYPE_CHECKING:
-    from fusee.host.attempts import Attempts
-    from fusee.host.messages.commands import AnyCommand
-    from fusee.host.messages.events import Check
-    from fusee.host.messages.incoming import Open
-    from fusee.host.pipe import Pipe
+lazy from fusee.host.attempts import Attempts
+lazy from fusee.host.declared_types import declared_types
+lazy from fusee.host.messages.commands import AnyCommand
+lazy from fusee.host.messages.events import Check
+lazy from fusee.host.messages.incoming import Open
+lazy from fusee.host.pipe import Pipe
 
 
 class HostedWorkflow(Workflow[Any, Any]):
@@ -87,7 +84,5 @@ def registry_of(opening: Open, workflows: list[Workflow[Any, Any]]) -> Registry:
     limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
     registry = Registry(workflows, list(limits), list(queues))
     if opening.schemas:
-        from fusee.host.declared_types import declared_types  # Few programs need it.
-
         registry.declared_types = declared_types(opening.schemas, registry)
     return registry

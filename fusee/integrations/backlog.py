@@ -15,22 +15,25 @@ A relay keeps the workflow IDs of up to two million waiting rows in memory. Of m
 same error, it retries 500 in turn, and the rest as soon as one succeeds.
 """
 
-from __future__ import annotations
-
 from array import array
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.base.logging import logger
 from fusee.client.deferred_starts import holds_lane
-from fusee.integrations.outbox import AHEAD_US_MAX, BATCH_ROWS_MAX, lane_in, retry_delay_s
+from fusee.integrations.outbox import (
+    AHEAD_US_MAX,
+    BATCH_ROWS_MAX,
+    Batch,
+    Entry,
+    Outbox,
+    Row,
+    lane_in,
+    retry_delay_s,
+)
 from fusee.integrations.redelivery import without_mark
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.integrations.outbox import Batch, Entry, Outbox, Row
-    from fusee.integrations.relay_calls import DatabaseCalls
+lazy from fusee.integrations.relay_calls import DatabaseCalls
 
 LOGGER = logger("fusee.database")
 PAGE_ROWS = 500

@@ -4,24 +4,15 @@ The logic is written once, as coroutines. Those of a synchronous library never s
 `run_inline` executes them without an event loop.
 """
 
-from __future__ import annotations
-
-from contextlib import asynccontextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from typing import Any, NamedTuple, cast
 
 from fusee.base.errors import ConfigError, DecodeError, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.integrations.settings import prepare
+from fusee.integrations.settings import Settings, prepare
 from fusee.integrations.watchdog import Watch, watching
-from fusee.record.encryption.cipher import BadCiphertext, decrypt
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
-    from contextlib import AbstractAsyncContextManager
-
-    from fusee.integrations.settings import Settings
-    from fusee.record.encryption.cipher import Cipher
-
+from fusee.record.encryption.cipher import BadCiphertext, Cipher, decrypt
 
 SUMMARY_CHARS_MAX = 500
 _TRANSIENT_CODES = (

@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-from typing import TYPE_CHECKING, Any, TypedDict
+from collections.abc import Callable, Iterable
+from typing import Any, TypedDict
 from weakref import WeakKeyDictionary
 
 from fusee.api.requests import SignalRequest, StartRequest
@@ -18,30 +19,23 @@ from fusee.embed.calls import StartView
 from fusee.embed.engine import Engine
 from fusee.embed.options import StartOptions
 from fusee.engine.commands.start import unknown_queue
-from fusee.integrations.connection import run_inline
+from fusee.integrations.connection import Driver, run_inline
 from fusee.integrations.origins import as_ambiguous, tied_to_id
 from fusee.integrations.outbox import Outbox
 from fusee.integrations.relay import Relay
 from fusee.integrations.steps import TransactionalCall
-from fusee.io.encryption.keys import cipher_of, load_keys
+from fusee.io.encryption.keys import KeySource, cipher_of, load_keys
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.sdk.messages import signal_of
+from fusee.sdk.messages import SignalSender, signal_of
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import TRANSACTIONAL, step
 from fusee.sdk.workflow import Workflow
 from fusee.values.codec.signature import signature_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.engine.steps.step_task import OnCancel
-    from fusee.integrations.connection import Driver
-    from fusee.io.encryption.keys import KeySource
-    from fusee.sdk.interceptors import Interceptor
-    from fusee.sdk.limits import LimitOption
-    from fusee.sdk.messages import SignalSender
-    from fusee.sdk.retry import Duration, Retry
+lazy from fusee.engine.steps.step_task import OnCancel
+lazy from fusee.sdk.interceptors import Interceptor
+lazy from fusee.sdk.limits import LimitOption
+lazy from fusee.sdk.retry import Duration, Retry
 
 POLL_S = 0.1
 DEFAULT_OUTBOX = "default"

@@ -1,7 +1,5 @@
 """Listen to the events of any SQLAlchemy engine or connection."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import sqlalchemy as sa

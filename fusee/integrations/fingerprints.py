@@ -12,8 +12,6 @@ This module is private, and imports no framework.
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import array
 import dataclasses
 import functools

@@ -4,8 +4,6 @@ A model request is retried by its step alone, so the waits are durable and attem
 This module is private, and imports no framework.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from importlib import import_module, metadata

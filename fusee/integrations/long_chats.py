@@ -10,8 +10,6 @@ A replay follows the markers, and not the option's present value.
 This module is private, and imports no framework.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

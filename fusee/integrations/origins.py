@@ -21,18 +21,14 @@ A result at a neighbouring position, or of a child with another ordinal, may be 
 call or of an equal one. The step cannot tell, so it does its work and warns.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.api.run_options import origin_in
 from fusee.base.checksum import hash128
 from fusee.engine.runs.run_state import AttemptState
-
-if TYPE_CHECKING:
-    from fusee.executor.attempt import Attempt
-    from fusee.integrations.connection import Connection
-    from fusee.record.kinds import StartMeaning
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.integrations.connection import Connection
+lazy from fusee.record.kinds import StartMeaning
 
 SEARCHED_DISTANCE = 100
 """By how many ordinals or positions, in each direction, a repeated step may have moved."""

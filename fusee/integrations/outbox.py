@@ -8,13 +8,12 @@ earlier starts of its lane, which its `action` names (DB-10). `backlog.py` finds
 for nothing.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
+from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import asynccontextmanager
 from itertools import accumulate
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -22,15 +21,10 @@ from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.measurements import OutboxUsage
 from fusee.client.deferred_starts import check_queue, lane_of, undefined_queue
-from fusee.integrations.connection import from_stored, to_stored
+from fusee.integrations.connection import Connection, Driver, from_stored, to_stored
 from fusee.integrations.outbox_scope import outbox_scope
 from fusee.io.host.simulated import is_simulated
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Iterable
-
-    from fusee.integrations.connection import Connection, Driver
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.record.encryption.cipher import Cipher
 
 BATCH_ROWS_MAX = 100
 BATCH_BYTES = 2 * PAYLOAD_BYTES_MAX

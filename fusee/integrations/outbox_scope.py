@@ -4,15 +4,10 @@ Applications do that to keep tenants apart. The writer of a row may never have h
 its own, so it finds the table in PostgreSQL's catalog.
 """
 
-from __future__ import annotations
-
+from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator
-
-    from fusee.integrations.connection import Connection, Driver
+lazy from fusee.integrations.connection import Connection, Driver
 
 _NO_ROLE = "none"
 _READ_SCOPE = """

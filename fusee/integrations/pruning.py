@@ -5,17 +5,11 @@ when the engine reports that its key is unused. It is deleted at a later check, 
 unused and no backup reaches back to before the mark.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.integrations.steps import CHECK_S
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.api.archive_report import ArchiveReport
-    from fusee.integrations.connection import Driver
+lazy from fusee.api.archive_report import ArchiveReport
+lazy from fusee.integrations.connection import Driver
 
 CHECKED_ROWS_MAX = 100
 

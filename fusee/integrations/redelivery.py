@@ -6,18 +6,13 @@ can have expired since then, and the ID has lost one that was open after the mar
 can tell whether the row has arrived.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.api import requests
 from fusee.base import errors
-from fusee.integrations.outbox import MARK
+from fusee.integrations.outbox import MARK, OutboxRequest, Row
 from fusee.sdk.workflow import RETENTION_S_MIN
-
-if TYPE_CHECKING:
-    from fusee.integrations.outbox import OutboxRequest, Row
-    from fusee.sdk.registry import Registry
+lazy from fusee.sdk.registry import Registry
 
 CHECKED_RUNS_MAX = 100
 """The engine searches no more runs of an ID for a repeated signal."""

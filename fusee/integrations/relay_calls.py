@@ -4,20 +4,14 @@ The watchdog ends a statement that gets no answer. It cannot end an attempt to c
 some drivers wait for ever. So the relay abandons such a call, and goes on in a new thread.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable, Coroutine
 from contextvars import Context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
-from fusee.integrations.connection import run_inline
+from fusee.integrations.connection import Driver, run_inline
 from fusee.io.host.wakeup import wake_loop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from fusee.integrations.connection import Driver
-    from fusee.io.host.environment import Environment, Threads
+lazy from fusee.io.host.environment import Environment, Threads
 
 T = TypeVar("T")
 

@@ -6,8 +6,6 @@ statements into segments: a real savepoint begins one whenever another session t
 rollback then returns to the earliest segment that leaves the other sessions' work alone.
 """
 
-from __future__ import annotations
-
 import enum
 import itertools
 import re

@@ -1,17 +1,13 @@
 """Make SQLAlchemy's `scoped_session` return sessions in the running step's transaction (DB-17)."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
-    from fusee.integrations.step_sessions import StepSessions
+lazy from fusee.integrations.step_sessions import StepSessions
 
 
 class StepRegistry:

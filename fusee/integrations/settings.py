@@ -4,13 +4,9 @@ On PostgreSQL, each lasts only until the end of its transaction, because a poole
 may give the next transaction another session (DB-16).
 """
 
-from __future__ import annotations
-
+from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator
+from typing import Any, NamedTuple, Protocol
 
 LOCK_WAIT_S_MAX = 5
 """This is shorter than the watchdog's limit, so a server that only waits for a lock answers."""

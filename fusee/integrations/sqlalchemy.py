@@ -3,20 +3,20 @@
 docs/reference/database.md has the rules.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
 import re
 import sqlite3
 import threading
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
+from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
 import sqlalchemy as sa
 from sqlalchemy import exc
 from sqlalchemy.orm import Session
+lazy from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
 
 from fusee.base.errors import ConfigError
 from fusee.integrations.connection import (
@@ -36,20 +36,12 @@ from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.step_sessions import StepSessions, watch_engine
 from fusee.integrations.steps import LOGGER, scope_of_step
 from fusee.integrations.uncommitted import UncommittedCheck
-from fusee.integrations.watchdog import WatchedPing
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
-    from contextlib import AbstractAsyncContextManager
-
-    from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
-
-    from fusee.integrations.outbox import OutboxRequest
-    from fusee.integrations.watchdog import Watch
-    from fusee.io.encryption.keys import KeySource
-    from fusee.sdk.interceptors import Interceptor
-    from fusee.sdk.messages import SignalSender
-    from fusee.sdk.workflow import Workflow
+from fusee.integrations.watchdog import Watch, WatchedPing
+lazy from fusee.integrations.outbox import OutboxRequest
+lazy from fusee.io.encryption.keys import KeySource
+lazy from fusee.sdk.interceptors import Interceptor
+lazy from fusee.sdk.messages import SignalSender
+lazy from fusee.sdk.workflow import Workflow
 
 __all__ = ["Database", "Relay", "metadata"]
 

@@ -1,28 +1,21 @@
 """Return a run's stream from a route of Starlette or FastAPI."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Literal, cast
+from collections.abc import Callable
+from typing import Any, Literal, cast
 
 from msgspec.structs import replace
 from starlette.datastructures import Headers
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
+lazy from starlette.background import BackgroundTask
+lazy from starlette.types import Receive, Scope, Send
 
 from fusee.base.errors import FuseeError
 from fusee.embed.run_handle import Run
-from fusee.sdk.streams import stream_of
+from fusee.sdk.streams import StreamSource, stream_of
 from fusee.web.errors import status_of
 from fusee.web.events import MEDIA_TYPE, EventResponse, OpenResponses
 from fusee.web.stream_events import StreamEvents
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from starlette.background import BackgroundTask
-    from starlette.types import Receive, Scope, Send
-
-    from fusee.sdk.streams import StreamSource
 
 __all__ = ["EventSourceResponse"]
 _OPEN = OpenResponses()

@@ -1,11 +1,10 @@
 """Keep SQLAlchemy's sessions inside a step's transaction, and notice the writes that leave it."""
 
-from __future__ import annotations
-
 import functools
+from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary, WeakSet
 
 import sqlalchemy as sa
@@ -16,9 +15,6 @@ from fusee.base.errors import ConfigError, NonRetryable
 from fusee.integrations.engine_events import ensure_listener, listen
 from fusee.integrations.savepoints import Effect, Savepoints, SessionConnection
 from fusee.integrations.stray_writes import is_write, report_mistake
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 _CURRENT: ContextVar[StepSessions | None] = ContextVar("fusee_step_session", default=None)
 _OTHER_SESSIONS_MAX = 100

@@ -11,14 +11,13 @@ From the beginning of a commit until its answer or the next look-up, the step is
 step that an earlier process may have called. Nothing is reported for it meanwhile (DB-4, DB-13).
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import AbstractAsyncContextManager, suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.checksum import hash128
 from fusee.base.diagnostics.entry import Finding
@@ -37,6 +36,8 @@ from fusee.engine.streams.writes import RESTART
 from fusee.executor.attempt import Attempt, StillInDoubt
 from fusee.executor.unstorable import mark_unstorable
 from fusee.integrations.connection import (
+    Connection,
+    Driver,
     code_of,
     from_stored,
     is_from_database,
@@ -45,20 +46,13 @@ from fusee.integrations.connection import (
     to_stored,
 )
 from fusee.integrations.origins import Origin, without_tag
-from fusee.integrations.settings import own_scope
+from fusee.integrations.settings import Settings, own_scope
 from fusee.integrations.watchdog import Watch
 from fusee.io.host.simulated import is_simulated
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from contextlib import AbstractAsyncContextManager
-
-    from fusee.integrations.connection import Connection, Driver
-    from fusee.integrations.settings import Settings
-    from fusee.record.kinds import StartMeaning
+lazy from fusee.record.kinds import StartMeaning
 
 LOGGER = logger("fusee.database")
 CALLS_MAX = 30

@@ -1,7 +1,5 @@
 """Warn of writes that a transactional step makes, but that do not commit with it (DB-17)."""
 
-from __future__ import annotations
-
 import re
 
 from fusee.integrations.steps import LOGGER

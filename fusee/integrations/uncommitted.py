@@ -4,24 +4,18 @@ Changes in a `begin_nested()` block that has ended cause only a warning, as do t
 decorator or an interceptor might still commit.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+
+lazy import sqlalchemy as sa
+lazy from sqlalchemy.orm import Session
 
 from fusee.base.errors import NonRetryable
-from fusee.integrations.step_sessions import changes_of
+from fusee.integrations.step_sessions import StepSessions, changes_of
 from fusee.integrations.stray_writes import report_mistake
 from fusee.sdk.current import current_step
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    import sqlalchemy as sa
-    from sqlalchemy.orm import Session
-
-    from fusee.executor.attempt import Attempt
-    from fusee.integrations.step_sessions import StepSessions
+lazy from fusee.executor.attempt import Attempt
 
 _LEFT = "has left uncommitted changes in the scoped_session, which is outside its transaction"
 _ADVICE = "To commit them with the step, pass join_scoped_session=True to Database"

@@ -9,22 +9,18 @@ One thread checks all open transactions. It counts its checks instead of reading
 pause of the whole process breaks no connection.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sqlite3
 import threading
 import time
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.io.host import fork
 from fusee.io.host.simulated import is_simulated
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
 
 CHECK_S = 0.5
 SLOW_S = 1.0

@@ -4,8 +4,6 @@
 keeps what it reports as flushed, and the report says so.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -4,15 +4,13 @@ Each method has its own scratch file, because cached pages would slow down O_DIR
 take turns, so that a burst of I/O from another process affects all of them alike.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
+from collections.abc import Generator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from time import perf_counter_ns
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -24,8 +22,6 @@ from fusee.io.disk.write_methods import Method, open_flags, put_of, sync_file
 if sys.platform != "win32":
     import fcntl
 
-if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
 
 SCRATCH_PREFIX = ".fusee-measure-"
 SCRATCH_BLOCKS = 64

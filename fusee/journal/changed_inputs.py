@@ -13,27 +13,21 @@ A deploy or the configuration may change an input on purpose (J-14). But then a 
 the same input as the first, whereas a clock or a random value gives it yet another (J-28).
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import IntEnum
 from itertools import chain
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.journal.changed_loops import ChangedLoops
-from fusee.journal.history import build_at
+from fusee.journal.history import History, build_at
 from fusee.record.kinds import OpKind
 from fusee.values.codec.changed_fields import differ_only_in_defaults
 from fusee.values.codec.exact import differ_only_in_order
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from fusee.journal.history import History
-    from fusee.values.codec.signature import CallSignature
+lazy from fusee.values.codec.signature import CallSignature
 
 _KINDS: Final[dict[int, OpKind]] = {
     OpKind.STEP: OpKind.STEP,

@@ -9,19 +9,15 @@ A change to anything else is that of a constant, such as a URL or a price, and i
 that constant is the size of a page. This is a heuristic.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Container, Iterator
 from difflib import SequenceMatcher
 from math import isclose
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
 from fusee.values.codec.plan import class_of
-
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
 
 TOKENS_MAX = 400
 """Longer parts of two texts are not compared word by word, which takes quadratic time."""

@@ -4,18 +4,17 @@ The state is a function of the run's records alone, so the engine can read and c
 the run's code. The rules are in docs/internals/control.md.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US
-from fusee.record.attributes import changed, size_bytes_of
+from fusee.record.attributes import Changes, changed, size_bytes_of
 from fusee.record.kinds import (
     CANCEL_POSITION,
     Action,
+    AnyRecord,
     AttributesReplaced,
     Configured,
     Controlled,
@@ -25,13 +24,8 @@ from fusee.record.kinds import (
     Queued,
     QueueStage,
     SlotLent,
+    Started,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.record.attributes import Changes
-    from fusee.record.kinds import AnyRecord, Started
 
 NO_OPTIONS = Configured(0)
 ControlRecord = Configured | Controlled | Queued | SlotLent | Debounced | AttributesReplaced

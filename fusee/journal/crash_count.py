@@ -1,24 +1,19 @@
 """Read from a journal whether its run has work to do, and how often that work was interrupted."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Sequence
 
 from fusee.record.kinds import (
+    AnyRecord,
     AttemptFailed,
     Completed,
     Delivered,
+    LateCrashes,
     OpKind,
     Parked,
     Resumed,
     Scheduled,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord, LateCrashes
+lazy from fusee.journal.history import History
 
 _PROGRESS = (Scheduled, Completed, Delivered, AttemptFailed, Parked)
 

@@ -5,12 +5,11 @@ which the code received them; and the outcomes that were recorded but never deli
 next (J-4).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
+from collections.abc import Container, Iterable, Sequence
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -86,9 +85,6 @@ from fusee.record.kinds import (
     ValueRead,
     WaiterAdded,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Sequence
 
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))

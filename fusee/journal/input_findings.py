@@ -1,18 +1,9 @@
 """The diagnostics for a replay that has passed other inputs than the recorded ones (J-14)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.base.diagnostics.entry import INFO, Finding
-from fusee.journal.changed_inputs import Relation
-from fusee.journal.texts import MOVE_CAUSES, deploy_text, move_text, operation_text
+from fusee.base.diagnostics.entry import INFO, Finding, Line
+from fusee.journal.changed_inputs import Change, ChangedInputs, Move, Relation
+from fusee.journal.texts import MOVE_CAUSES, RunFacts, deploy_text, move_text, operation_text
 from fusee.record.kinds import OpKind
-
-if TYPE_CHECKING:
-    from fusee.base.diagnostics.entry import Line
-    from fusee.journal.changed_inputs import Change, ChangedInputs, Move
-    from fusee.journal.texts import RunFacts
 
 _NONDETERMINISM = "a set, the clock, a random number or a global in workflow code"
 _CONFIGURATION = "configuration or a library that differs between the processes"

@@ -5,9 +5,8 @@ have the base in memory rebuilds it from the records. Replay fills the cache wit
 inputs. It takes what today's code passes only if that has the recorded checksum.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Mapping
+from typing import Final
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import (
@@ -28,12 +27,7 @@ from fusee.record.delta import (
     encode_delta,
     make_delta,
 )
-from fusee.record.kinds import SCHEDULED_INPUT_DELTA, OpKind, Scheduled
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.record.kinds import Completed, Immediate
+from fusee.record.kinds import SCHEDULED_INPUT_DELTA, Completed, Immediate, OpKind, Scheduled
 
 _SAMPLES: Final = 4
 _SAMPLE_BYTES: Final = 64

@@ -5,8 +5,6 @@ the cause shows in two ways. Each process lives about equally long after it has 
 and a process that does not resume it lives much longer.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from fusee.record.kinds import LateCrashes

@@ -4,14 +4,13 @@
 each new record, so a message costs the same however many children a run has (OB-7).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
 from fusee.base.limits import CHILD_DEPTH_MAX, OPEN_CHILDREN_MAX
 from fusee.record.kinds import (
+    AnyRecord,
     ChildEnded,
     ChildLink,
     ChildrenInherited,
@@ -28,11 +27,6 @@ from fusee.record.kinds import (
     Status,
     WaiterAdded,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.record.kinds import AnyRecord
 
 LinkKey = tuple[int, int]
 """The ordinal of the run that called `ctx.child`, and the position of the call. The key stays the

@@ -8,10 +8,8 @@ A mismatch is stored, not raised, because workflow code could catch it. The engi
 after every turn and holds the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TypeVar, cast
 
 import msgspec
 
@@ -35,11 +33,12 @@ from fusee.base.limits import (
     STREAM_BYTES,
 )
 from fusee.base.run_rules import RULES
-from fusee.journal.history import DamagedJournal, is_handled_signal
+from fusee.journal.history import DamagedJournal, History, is_handled_signal
 from fusee.journal.inputs import InputCache
 from fusee.journal.skipped_inputs import FullReplayNeeded, SkippedInputs
 from fusee.journal.texts import (
     CodeAction,
+    RunFacts,
     changed_loop_text,
     mismatch_at_call,
     mismatch_at_cancel,
@@ -58,11 +57,8 @@ from fusee.record.kinds import (
     OpKind,
     Scheduled,
 )
-
-if TYPE_CHECKING:
-    from fusee.journal.changed_inputs import ChangedInputs
-    from fusee.journal.history import History
-    from fusee.journal.texts import RunFacts
+lazy from fusee.journal.changed_inputs import JAVA_CAPTURES, ChangedInputs, callee_of
+lazy from fusee.journal.input_findings import input_information
 
 _CONTINUE = "`if ctx.should_continue_as_new: return ctx.continue_as_new(...)`"
 
@@ -258,9 +254,6 @@ class Machine:
 
     def _has_moved(self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes) -> bool:
         """Note that the next call passes a changed input. Set `mismatch` if it has moved (J-13)."""
-        # A late import (LI-1).
-        from fusee.journal.changed_inputs import JAVA_CAPTURES, callee_of
-
         history, position, callee = self.history, self.next_position, callee_of(op, name, target)
         assert history is not None
         if callee is None or position <= history.accepted_to:
@@ -280,8 +273,6 @@ class Machine:
 
     def _changes(self) -> ChangedInputs:
         """Return `changed_inputs`, and create it on first use."""
-        from fusee.journal.changed_inputs import ChangedInputs  # A late import (LI-1).
-
         assert self.history is not None
         self.changed_inputs = self.changed_inputs or ChangedInputs(self.history, self.facts.build)
         return self.changed_inputs
@@ -290,8 +281,6 @@ class Machine:
         self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes
     ) -> None:
         """Note a replayed call that has a changed input, or that may follow one in its loop."""
-        from fusee.journal.changed_inputs import callee_of  # A late import (LI-1).
-
         changed, position = self.changed_inputs, self.next_position
         assert changed is not None
         callee, is_changed = callee_of(op, name, target), position in changed.judged()
@@ -312,8 +301,6 @@ class Machine:
         It may have a recorded input that the replay has left out (J-13), or continue a loop whose
         recorded calls did other work (J-29).
         """
-        from fusee.journal.changed_inputs import callee_of  # A late import (LI-1).
-
         changed = self.changed_inputs
         assert changed is not None
         if (callee := callee_of(op, name, target)) is None:
@@ -578,8 +565,6 @@ class Machine:
         assert not self.history.deliveries, "outcomes are still to be handed over"
         self.history = None
         if self.changed_inputs is not None:
-            from fusee.journal.input_findings import input_information  # A late import (LI-1).
-
             self.changed_inputs.end_replay()
             self.warnings += input_information(self.changed_inputs, self.facts)
 

@@ -1,16 +1,9 @@
 """Scan the records of a long journal in pieces, between which other work can run (BG-7)."""
 
-from __future__ import annotations
+from collections.abc import Generator, Iterator, Sequence
+from typing import TypeVar
 
-from collections.abc import Generator
-from typing import TYPE_CHECKING, TypeVar
-
-from fusee.record.kinds import Completed, Scheduled
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import AnyRecord, Completed, Scheduled
 
 T = TypeVar("T")
 Scan = Generator[None, None, T]

@@ -8,18 +8,17 @@ These functions must give the same result in every release, because another prim
 finish a copy.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from fusee.journal.history import is_handled_signal
-from fusee.journal.pieces import at_once, ends_piece, pieces, without_operations
+from fusee.journal.pieces import Scan, at_once, ends_piece, pieces, without_operations
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
     Action,
+    AnyRecord,
     AttemptFailed,
     BuildChanged,
     ChildEnded,
@@ -54,12 +53,6 @@ from fusee.record.kinds import (
     ValueRead,
     WaiterAdded,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.journal.pieces import Scan
-    from fusee.record.kinds import AnyRecord
 
 _DECISIONS = Patched | ValueRead | MapLimited | OutputRead | ErrorSeen
 _OF_CODE = Scheduled | Immediate | Delivered | StatusText | TurnWritten | _DECISIONS

@@ -5,19 +5,14 @@ So a replay skips the middle of such a chain of deltas. It compares the last inp
 the earlier ones and is the base of the next.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import KIB
-from fusee.journal.history import DamagedJournal
+from fusee.journal.history import DamagedJournal, History
 from fusee.journal.inputs import delta_of
 from fusee.record.delta import crc
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, SCHEDULED_SKIPPABLE, Scheduled
-
-if TYPE_CHECKING:
-    from fusee.journal.history import History
 
 GROWTH_BYTES_MIN: Final = 4 * KIB
 """How much larger than the start of its chain a skipped input is. Similar orders do not qualify."""

@@ -1,14 +1,10 @@
 """Read from a journal how often a step has stalled its primary, and what follows (CL-5 to CL-7)."""
 
-from __future__ import annotations
+from collections.abc import Sequence
+from typing import Final
 
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.journal.history import History
-    from fusee.record.kinds import Stalled
+lazy from fusee.journal.history import History
+lazy from fusee.record.kinds import Stalled
 
 STALLS_OF_A_SUSPECT: Final = 2
 BLAME_MAX: Final = 3

@@ -4,10 +4,8 @@ The first line names both operations and is the line that users search for. Deta
 follow.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import msgspec
 
@@ -16,13 +14,10 @@ from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.language import worded
-from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
+from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, Completed, Immediate, OpKind, Scheduled
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from fusee.journal.changed_inputs import Move, Recorder
-    from fusee.journal.history import History
-    from fusee.record.kinds import Completed, Immediate, Scheduled
+lazy from fusee.journal.changed_inputs import Move, Recorder
+lazy from fusee.journal.history import History
 
 Verb = Literal["called", "cancelled", "continues", "has made", "is", "raised", "returned", "waits"]
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'

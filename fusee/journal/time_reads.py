@@ -7,19 +7,16 @@ longer makes. A read that the journal lacks gets the time of its turn, which the
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import TYPE_CHECKING, Protocol, cast
+from collections.abc import Callable
+from typing import Protocol, cast
 
 import msgspec
 
 from fusee.journal.skipped_inputs import FullReplayNeeded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.journal.changed_inputs import Change
-    from fusee.journal.history import History
-    from fusee.journal.texts import RunFacts
-    from fusee.record.kinds import AnyRecord, Completed, Drawn
+lazy from fusee.journal.changed_inputs import Change
+lazy from fusee.journal.history import History
+lazy from fusee.journal.texts import RunFacts
+lazy from fusee.record.kinds import AnyRecord, Completed, Drawn
 
 
 class TimeHints(msgspec.Struct, frozen=True):

@@ -1,8 +1,7 @@
 """Apply every rule to the workflow code of some files."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+lazy from pathlib import Path
 
 import msgspec
 
@@ -19,13 +18,7 @@ from fusee.lint.rules import (
     step_state,
 )
 from fusee.lint.sources import UNREADABLE, Module, Project, python_files
-from fusee.lint.workflow_code import workflow_functions
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
-    from fusee.lint.workflow_code import WorkflowFunction
+from fusee.lint.workflow_code import WorkflowFunction, workflow_functions
 
 _CHECKS = (
     calls.check,

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+lazy import ast
 
 import msgspec
-
-if TYPE_CHECKING:
-    import ast
 
 
 class Rule(StrEnum):

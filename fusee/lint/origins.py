@@ -1,19 +1,12 @@
 """Follow an expression to the annotations and the values that show its type."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
-from fusee.lint.sources import Function, unquoted
+from fusee.lint.sources import Function, Module, unquoted
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.sources import Module
-    from fusee.lint.workflow_code import WorkflowFunction
-
-    Origin = tuple[Module, ast.expr]
+type Origin = tuple[Module, ast.expr]
 
 _MAPPINGS = ("dict", "Dict", "defaultdict", "DefaultDict", "Mapping", "MutableMapping")
 _SEQUENCES = ("list", "List", "Sequence", "Iterable", "deque")

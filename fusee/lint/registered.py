@@ -5,26 +5,21 @@ rules whose mistakes nothing shows while the code runs, and it reads only the fu
 workflow calls or registers as its handlers.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
+from collections.abc import Iterable
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from types import CodeType
+from typing import Any, NamedTuple
 
 from fusee.base.diagnostics import entry
 from fusee.lint.checker import findings_in
 from fusee.lint.finding import Finding, Rule
 from fusee.lint.sources import Project
 from fusee.lint.workflow_code import WorkflowFunction, reachable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from types import CodeType
-
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.sdk.workflow import Workflow
 
 RELIABLE_RULES = frozenset({Rule.DIRECT_STEP, Rule.MISSING_RETURN, Rule.STEP_STATE})
 _LISTED_MAX = 10

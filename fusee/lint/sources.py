@@ -1,19 +1,15 @@
 """Find and parse source files, and resolve the names that they import or define."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re
 import warnings
 from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from importlib.util import decode_source
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 Scope = Function | ast.Lambda

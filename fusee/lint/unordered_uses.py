@@ -1,9 +1,7 @@
 """Recognize the loops and the values whose effect is the same in any order of their items."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.origins import last_name
 from fusee.lint.uses import (
@@ -13,11 +11,7 @@ from fusee.lint.uses import (
     reads_of,
     reads_of_variable,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _IGNORE_ORDER = frozenset(
     f"builtins.{name}"

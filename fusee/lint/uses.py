@@ -1,15 +1,10 @@
 """Follow a value to its uses within one function, to find out whether a replay depends on it."""
 
-from __future__ import annotations
-
 import ast
 import re
-from typing import TYPE_CHECKING
 
 from fusee.lint.origins import last_name
-
-if TYPE_CHECKING:
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _LOG_METHODS = frozenset({"debug", "info", "warning", "error", "exception", "critical", "log"})
 _LOGGER = re.compile(r"(.*_)?(log|logger|logging|getlogger)", re.IGNORECASE)

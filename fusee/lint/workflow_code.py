@@ -4,17 +4,10 @@ Workflow code is a function with `@workflow`, a function with a parameter of the
 every function that one of them calls or defines. A function that is only passed to a step is not.
 """
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Iterator
 
-from fusee.lint.sources import Definition, Function, Scope, own_nodes, parameters
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from fusee.lint.sources import Module, Project
+from fusee.lint.sources import Definition, Function, Module, Project, Scope, own_nodes, parameters
 
 _STEP_METHODS = frozenset({"step", "await_completion"})
 """The methods of `ctx` whose function argument runs outside the workflow."""

@@ -1,13 +1,8 @@
 """Keep the part of a log that is not archived yet, up to a bound (AR-4)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 class ArchiveHold:

@@ -12,23 +12,19 @@ its peers. Padding is never part of a batch.
 Format: docs/internals/log.md.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Sequence
 from enum import IntEnum, StrEnum
 from functools import lru_cache
 from hashlib import blake2b
 from operator import lt
 from struct import Struct
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from fusee.base.checksum import HASH_SIZE
 from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import FRAME_BYTES_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
 
 BATCH_FORMAT = 1
 SECTIONS_MAX = 4096

@@ -1,17 +1,10 @@
 """Compute the superblock that an open must save before it writes its first frame (R-4, S-11)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.limits import BLOCK_SIZE, BRACKET_WRITE_BYTES, WRITES_IN_FLIGHT_MAX
-from fusee.log.superblock import UncertainOps
-
-if TYPE_CHECKING:
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.log.superblock import Superblock
+from fusee.log.superblock import Superblock, UncertainOps
+lazy from fusee.log.recovery.log_end import LogEnd
 
 SEQ_GAP = 1024
 """Every boot starts this far above any local_seq an earlier one can have used."""

@@ -17,8 +17,6 @@ elsewhere in the block does not affect them.
 Format: docs/internals/log.md.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.base.checksum import NO_HASH, hash128

@@ -5,8 +5,6 @@ repaired batch is written after the head. So each op has its own position, packe
 Hashes are kept only for damaged batches, because the others can be read from disk.
 """
 
-from __future__ import annotations
-
 from array import array
 
 import msgspec

@@ -7,12 +7,8 @@ After a call raises, the device must not be written again: the content of the di
 a failed flush, so writes are never retried. The only exceptions are `NotBegun` and `NoSpace`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable
+from typing import Protocol
 
 FLUSH = b""
 """A chunk that makes `Device.create` flush the chunks before it."""

@@ -15,12 +15,11 @@ them (`fusee.log.bracket`).
 Format: docs/internals/log.md.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from enum import IntEnum, StrEnum
 from hashlib import blake2b
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -38,9 +37,6 @@ from fusee.log.tags import (
     mix,
     tag_base,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 FRAME_FORMAT: Final = 1
 _MAGIC: Final = b"FsFr"

@@ -1,7 +1,5 @@
 """An operator's request to remove all log that was written until now (S-26)."""
 
-from __future__ import annotations
-
 
 class FullTrim:
     """Passes such requests to one log. Each counter has one writing thread."""

@@ -5,27 +5,20 @@ chain state, because a reader must follow the chain as strictly as recovery does
 a crashed boot may follow the last valid frame of a segment.
 """
 
-from __future__ import annotations
-
 import errno
 from bisect import bisect_right
-from typing import TYPE_CHECKING, Final
+from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import BLOCK_SIZE, KIB
 from fusee.log.recovery.chain import Chain, ChainCursor, ChainedFrame
-from fusee.log.recovery.read_window import READ_BYTES, ReadWindow
+from fusee.log.recovery.read_window import READ_BYTES, ReadFunction, ReadWindow
 from fusee.log.segment import SegmentHeader
-from fusee.log.superblock import LogBase
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.superblock import Superblock
+from fusee.log.superblock import LogBase, Superblock
+lazy from fusee.log.batch import Batch
 
 MARK_DISTANCE_BYTES: Final = 64 * KIB
 _READ_BYTES_MIN: Final = 2 * MARK_DISTANCE_BYTES

@@ -1,23 +1,16 @@
 """Read single batches of a replica's log by op, and scrub the log for damage."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Mapping
+from typing import Final
 
 from fusee.base.limits import KIB
-from fusee.log.batch import BadBatch, decode_batch
+from fusee.log.batch import BadBatch, Batch, decode_batch
 from fusee.log.frame import frame_bytes
 from fusee.log.recovery.chain import frame_at
-from fusee.log.recovery.read_window import ReadWindow
+from fusee.log.recovery.read_window import ReadFunction, ReadWindow
 from fusee.log.superblock import BatchId
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.log.batch import Batch
-    from fusee.log.content import BatchRange
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.segment import SegmentHeader
+lazy from fusee.log.content import BatchRange
+lazy from fusee.log.segment import SegmentHeader
 
 _PIECE_BYTES: Final = 128 * KIB
 _ONE_BY_ONE: Final = 64

@@ -1,8 +1,6 @@
 """Lay out and encode the frames of a replica's log. One write can hold several frames."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
@@ -12,12 +10,8 @@ from fusee.log.bracket import BracketNote, encode_note
 from fusee.log.content import FramePosition
 from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
 from fusee.log.segment_writer import SegmentWriter
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.superblock import BatchId
 
 
 class NewFrame(msgspec.Struct, frozen=True, gc=False):

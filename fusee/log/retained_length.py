@@ -1,17 +1,12 @@
 """Decide how much log a replica keeps although the run stores already hold it (C-15, C-16)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.log.archive_hold import ArchiveHold
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import LogBase
+lazy from fusee.log.archive_hold import ArchiveHold
+lazy from fusee.log.segment import SegmentHeader
+lazy from fusee.log.superblock import LogBase
 
 AWAITED_FACTOR: Final = 16
 """While a peer is catching up, this many times more log is kept: 4 GiB."""

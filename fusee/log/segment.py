@@ -16,11 +16,10 @@ unreadable block cannot destroy the key.
 Format: docs/internals/log.md.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -35,11 +34,8 @@ from fusee.base.limits import (
 )
 from fusee.log.tags import tag_base, tag_units
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    Fill = Callable[["SegmentHeader"], Iterator[bytes | memoryview]]
-    """Yields the content of a new segment file."""
+type Fill = Callable[["SegmentHeader"], Iterator[bytes | memoryview]]
+"""Yields the content of a new segment file."""
 
 SEGMENT_FORMAT: Final = 1
 HEADER_COPIES: Final = 2

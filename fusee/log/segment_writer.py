@@ -4,9 +4,8 @@ Filling a segment takes tens of milliseconds, so the next one is prepared well i
 `plan_next` returns a plan, the driver carries it out on any thread, and `adopt` records the result.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Mapping
+from typing import Final
 
 import msgspec
 
@@ -19,12 +18,7 @@ from fusee.log.segment import (
     next_life,
     spare_name,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.log.recovery.log_end import LogEnd
-
+lazy from fusee.log.recovery.log_end import LogEnd
 
 SPARES_MAX: Final = 8
 """The most spare files to keep. This is more segments than are written between two marks."""

@@ -5,11 +5,9 @@ For each frame, the driver gets a position, encodes the frame, calls `begin`, wr
 have finished (S-3). A write to a log that has been replaced since does not count (S-4).
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Mapping
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -17,14 +15,9 @@ from fusee.base.limits import WRITES_IN_FLIGHT_MAX
 from fusee.log.index import IndexEntry, LogIndex, SegmentStart
 from fusee.log.segment import SegmentHeader, SegmentSizes, spare_name
 from fusee.log.segment_writer import SegmentWriter
-from fusee.log.superblock import LogBase
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.log.recovery.standalone_scan import LogScan
-    from fusee.log.superblock import Superblock
+from fusee.log.superblock import LogBase, Superblock
+lazy from fusee.log.recovery.log_end import LogEnd
+lazy from fusee.log.recovery.standalone_scan import LogScan
 
 
 class Trim(msgspec.Struct, frozen=True):

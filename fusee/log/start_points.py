@@ -6,17 +6,11 @@ batch and the current `log_gen` are known. The segment's first frame gives both:
     segment 7 | batch 812, after 811 with hash h, of log 34 | ...      -> the base is batch 811
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.log.batch import HEADER_SIZE, BadBatch, decode_header
 from fusee.log.frame import FrameKind
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import BatchId, LogBase
-
-if TYPE_CHECKING:
-    from fusee.log.content import LogContent
+lazy from fusee.log.content import LogContent
 
 
 def enter_segment(

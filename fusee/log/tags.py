@@ -19,8 +19,6 @@ The mix of the unit number is linear over XOR, so the tags of a block are one ba
 constants, not eight hashes.
 """
 
-from __future__ import annotations
-
 from struct import Struct, pack
 from typing import Final
 

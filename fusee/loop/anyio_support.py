@@ -13,23 +13,18 @@ anyio runs on a run's loop as on any other, with four exceptions:
 Fusee does not import anyio. The patches are applied when the application does.
 """
 
-from __future__ import annotations
-
 import sys
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from collections import deque
+from collections.abc import Callable, Sequence
 from functools import wraps
-from importlib.machinery import PathFinder
+from importlib.machinery import ModuleSpec, PathFinder
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.loop.evict import Evicted
 from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.workflow_loop import WorkflowLoop
-
-if TYPE_CHECKING:
-    from collections import deque
-    from collections.abc import Callable, Sequence
-    from importlib.machinery import ModuleSpec
 
 _BACKEND = "anyio._backends._asyncio"
 

@@ -5,17 +5,13 @@ from 3.13     they start at the call
 from 3.15     also, an item whose wait is cancelled is offered again
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
-from typing import TYPE_CHECKING, Any, Self, cast
+from collections.abc import Coroutine, Iterable
+from typing import Any, Self, cast
 
-if TYPE_CHECKING:
-    from collections.abc import Coroutine, Iterable
-
-    from fusee.loop.handles import TimerHandle
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.handles import TimerHandle
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 
 class AsCompleted:

@@ -11,24 +11,18 @@ apart. Instructions change between versions of Python. `check_loose` therefore t
 an engine opens, and refuses an interpreter that would replay one of them differently.
 """
 
-from __future__ import annotations
-
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
 from functools import cache
 from opcode import opmap
 from sys import getrefcount
-from typing import TYPE_CHECKING, Any
+from types import FrameType
+from typing import Any
 
 from fusee.loop.asyncgen_references import answer_in, count_in, needs_scan
-from fusee.loop.tracers import untraced_count
+from fusee.loop.tracers import Boxed, untraced_count
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Coroutine
-    from types import FrameType
-
-    from fusee.loop.tracers import Boxed
-
-    Form = Callable[[], Coroutine[Any, Any, object]]
+type Form = Callable[[], Coroutine[Any, Any, object]]
 
 _LOOP_START = bytes([opmap["GET_AITER"], opmap["GET_ANEXT"]])
 _SWAP = opmap["SWAP"]

@@ -9,24 +9,17 @@ The rule decides where the operations of a generator's `finally` appear in the j
 once, except under a tracer, whose references must be found and subtracted (fusee.loop.tracers).
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import suppress
 from functools import cache
 from sys import getrefcount
-from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any
+from types import FrameType, SimpleNamespace
+from typing import Any
 
-from fusee.loop.tracers import is_traced, untraced, untraced_count, variables_of
+from fusee.loop.tracers import Boxed, is_traced, untraced, untraced_count, variables_of
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Coroutine
-    from types import FrameType
-
-    from fusee.loop.tracers import Boxed
-
-    Form = Callable[[], Coroutine[Any, Any, object]]
+type Form = Callable[[], Coroutine[Any, Any, object]]
 
 
 _HIDDEN = ".0"

@@ -20,28 +20,22 @@ Python's async generator hooks are per thread, and the host's loop has already s
 collected only after they have finished, and Python calls no finalizer for those.
 """
 
-from __future__ import annotations
-
 import sys
 from asyncio import _get_running_loop, current_task  # pyright: ignore[reportPrivateUsage]
-from collections.abc import AsyncIterator, Awaitable, Iterator
-from contextvars import ContextVar, copy_context
+from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator
+from contextvars import Context, ContextVar, copy_context
 from functools import cache
 from gc import get_referents
 from itertools import chain
 from sys import getrefcount
-from typing import TYPE_CHECKING, Any
+from types import AsyncGeneratorType
+from typing import Any
 from weakref import ref
 
 from fusee.loop.asyncgen_bytecode import check_loose, is_loose
 from fusee.loop.asyncgen_references import check_anonymous, is_anonymous
 from fusee.loop.tasks import WorkflowTask
 from fusee.loop.tracers import FRAME_OWNERS, find_referrer, is_traced
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from contextvars import Context
-    from types import AsyncGeneratorType
 
 _PRUNE_FIRST = 16
 _CODE: Any = (Awaitable, AsyncIterator, Iterator)

@@ -6,19 +6,15 @@ import shield`), so this module replaces the function's code object instead of t
 attribute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import asyncio.tasks
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from collections.abc import Awaitable, Callable
 from functools import wraps
 from types import FunctionType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.loop.workflow_loop import WorkflowLoop
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 
 def copy_function(function: Any) -> Callable[..., Any]:

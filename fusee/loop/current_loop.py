@@ -5,8 +5,6 @@ So the outer task must be set aside while the inner loop runs. asyncio starts it
 same way.
 """
 
-from __future__ import annotations
-
 import asyncio.tasks
 from asyncio import AbstractEventLoop, _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import Any

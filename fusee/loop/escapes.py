@@ -5,17 +5,13 @@ reaches. An object that has more references than those is also kept by something
 everything inside it. The answer only decides whether a run stays in memory, so replays may differ.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys
 from collections import Counter
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 OBJECTS_MAX = 2_000
 """How many objects are searched, the nearest first. References from others count as outside."""

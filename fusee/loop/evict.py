@@ -16,24 +16,19 @@ User code never sees CancelledError during eviction: `cancel` does nothing on th
 futures, and all leaves of a round are set before the first callback runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys
+from collections.abc import Iterable
 from traceback import clear_frames
-from typing import TYPE_CHECKING, Any, cast
+from types import AsyncGeneratorType
+from typing import Any, cast
 
 from fusee.base.exceptions import link_of
 from fusee.base.exits import came_by_signal
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask, set_exception
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from types import AsyncGeneratorType
-
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 ROUNDS_MAX = 100
 EVICTED_CALLS_MAX = 1_000

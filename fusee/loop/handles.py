@@ -4,15 +4,11 @@
 That would add about 0.35 µs to each callback, so the loop has its own classes.
 """
 
-from __future__ import annotations
+from collections.abc import Callable
+from contextvars import Context
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from contextvars import Context
-
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 
 class CallbackHandle:

@@ -5,14 +5,10 @@ journal. A timer is an operation of the run with its own position, so it survive
 simulator implements the same protocol with virtual time.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable
+from typing import Protocol
 
 from fusee.loop.evict import Evicted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 class LoopHost(Protocol):

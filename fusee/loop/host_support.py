@@ -7,8 +7,6 @@ loop. Two libraries break this rule, and `prepare_host` restores it:
     gevent          turns threads into greenlets, which would all share one running loop
 """
 
-from __future__ import annotations
-
 import asyncio
 import asyncio.events
 import sys

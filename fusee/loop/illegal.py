@@ -5,18 +5,14 @@ never passed to the host's loop. Each raises `IllegalInWorkflow`, which names th
 that made the call.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys
-from typing import TYPE_CHECKING, Any, NoReturn
+from collections.abc import Callable, Iterator
+from types import FrameType
+from typing import Any, NoReturn
 
 from fusee.base.errors import IllegalInWorkflow
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from types import FrameType
 
 _STDLIB = os.path.dirname(os.__file__) + os.sep
 _FUSEE = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep

@@ -3,8 +3,6 @@
 Code outside of runs keeps the behaviour of the libraries themselves.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import cache
 from typing import Any

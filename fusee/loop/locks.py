@@ -7,16 +7,11 @@ Python 3.13 changed which other waiters wake up, and so the order of their next 
     Condition    since: a cancelled waiter passes a notification on to the next one
 """
 
-from __future__ import annotations
-
-from asyncio import CancelledError
+from asyncio import CancelledError, Future
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from asyncio import Future
-
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 
 async def acquire_semaphore(loop: WorkflowLoop, semaphore: Any) -> bool:

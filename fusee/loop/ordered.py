@@ -12,23 +12,18 @@ In Python 3.15, nothing else in asyncio's tasks, taskgroups, timeouts, queues an
 iterates over a set. The exception is `all_tasks`, whose order Fusee does not guarantee.
 """
 
-from __future__ import annotations
-
 import asyncio
 import asyncio.taskgroups
 import asyncio.tasks
 import builtins
 import functools
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable
+from typing import Any
 
 from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.tasks import SuspendedFuture
 from fusee.loop.workflow_loop import WorkflowLoop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
 
 _PlainGatheringFuture: Any = getattr(asyncio.tasks, "_GatheringFuture")  # noqa: B009
 

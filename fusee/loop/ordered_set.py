@@ -5,13 +5,9 @@ code that copies a set, such as `set(x)` or `frozenset(x)`, ignores that order. 
 hash, which is also repeatable for the tasks and futures of a run.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Iterator
 from itertools import chain
-from typing import TYPE_CHECKING, Any, TypeVar, cast
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+from typing import Any, TypeVar, cast
 
 T = TypeVar("T")
 

@@ -1,15 +1,11 @@
 """`asyncio.wait` for runs: a signal that is older than a finished future wins the race (SG-14)."""
 
-from __future__ import annotations
-
 import asyncio
 import asyncio.tasks
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Collection, Coroutine
+from typing import Any, Protocol
 
 from fusee.loop.ordered_set import OrderedSet
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Coroutine
 
 type _Futures = Collection[asyncio.Future[Any]]
 type _Outcome = tuple[_Futures, _Futures]

@@ -3,8 +3,6 @@
 A done callback on every task would slow all runs down, so only a suspect task gets one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import mixins
 from dis import opmap

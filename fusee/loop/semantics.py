@@ -7,8 +7,6 @@ the first execution. So the start of a run decides how they behave for its whole
     started earlier                       as on the Python that its first record names
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -5,27 +5,20 @@ run itself ends it, as with a module's semaphore that only one run uses. This mo
 refuses nothing. docs/internals/loop.md says when the engine holds the run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from collections.abc import Callable, Iterator
 from functools import wraps
-from types import AsyncGeneratorType, CoroutineType
-from typing import TYPE_CHECKING, Any, cast
+from types import AsyncGeneratorType, CoroutineType, FrameType
+from typing import Any, cast
 
 from fusee.loop.as_completed import AsCompleted
 from fusee.loop.escapes import has_escaped
 from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.shield import shielded_by
-from fusee.loop.tasks import OperationFuture, WorkflowFuture
+from fusee.loop.tasks import OperationFuture, WorkflowFuture, WorkflowTask
 from fusee.loop.workflow_loop import WorkflowLoop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from types import FrameType
-
-    from fusee.loop.tasks import WorkflowTask
 
 _PRIMITIVES = (asyncio.Lock, asyncio.Event, asyncio.Condition, asyncio.Semaphore, asyncio.Queue)
 _ANYIO = "anyio._core._synchronization"

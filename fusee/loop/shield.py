@@ -4,16 +4,12 @@ Nothing awaits that work any more, so it looks like a background task. But the c
 and a run that is cancelled waits for it (CT-11).
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from fusee.loop.backports import copy_function, replace_function
-
-if TYPE_CHECKING:
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 _plain_shield = copy_function(asyncio.shield)
 """asyncio's own function. This module is imported before that is replaced."""

@@ -13,13 +13,10 @@ interrupt the rest of the cleanup (CT-10).
 All other methods of the group behave alike on the supported versions, and stay asyncio's.
 """
 
-from __future__ import annotations
-
 from asyncio import CancelledError, TaskGroup
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 _enter: Any = TaskGroup.__aenter__
 """asyncio's own method. This module is imported before that is replaced."""

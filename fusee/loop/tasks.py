@@ -12,16 +12,12 @@ During eviction, `cancel` does nothing. The tasks unwind with `Evicted`, and a T
 catches.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Coroutine
+from contextvars import Context
 from typing import TYPE_CHECKING, Any, TypeVar
 
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-    from contextvars import Context
-
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 T = TypeVar("T")
 

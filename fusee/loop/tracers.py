@@ -10,18 +10,14 @@ A run closes an async generator when the code has dropped it, and the journal sh
 So these references must not count, or a journal would not replay in a debugger.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from asyncio import AbstractEventLoop
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from inspect import CO_OPTIMIZED
 from types import AsyncGeneratorType, CoroutineType, FrameType, ModuleType
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
 Boxed = tuple[Any, ...]
 """One object in a tuple. A tracer would add references to an object that is in a variable."""

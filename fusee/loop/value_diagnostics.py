@@ -1,7 +1,5 @@
 """Pass on the diagnostics of the codecs, whose layer cannot log."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from fusee.base.logging import logger

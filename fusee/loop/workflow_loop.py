@@ -16,12 +16,14 @@ from __future__ import annotations
 
 import math
 from _thread import get_ident
-from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
+from asyncio import Future, _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from bisect import insort
 from collections import Counter, deque
-from contextvars import copy_context
+from collections.abc import Callable, Coroutine, Sized
+from contextvars import Context, copy_context
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from types import AsyncGeneratorType
+from typing import Any, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
@@ -34,15 +36,8 @@ from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import OperationFuture, SuspendedFuture, WorkflowFuture, WorkflowTask, task_of
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from asyncio import Future
-    from collections.abc import Callable, Coroutine, Sized
-    from contextvars import Context
-    from types import AsyncGeneratorType
-
-    from fusee.loop.host import LoopHost
-    from fusee.loop.races import Referee
+lazy from fusee.loop.host import LoopHost
+lazy from fusee.loop.races import Referee
 
 T = TypeVar("T")
 

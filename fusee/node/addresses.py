@@ -8,20 +8,18 @@ that cannot listen at its recorded address is *displaced*, and connects to nobod
 on another machine, which must not join the group by itself (L-9).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
 
 from fusee.base.addresses import split_address
 from fusee.base.logging import logger
-from fusee.wire.admin_messages import OperationStarted, RequestRefusal, RequestRefusalReason
+from fusee.wire.admin_messages import (
+    OperationStarted,
+    Redirect,
+    RequestRefusal,
+    RequestRefusalReason,
+)
 from fusee.wire.member_table import is_table
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.io.net.peers import Peers
-    from fusee.wire.admin_messages import Redirect
+lazy from fusee.io.net.peers import Peers
 
 LOGGER = logger("fusee")
 

@@ -1,16 +1,9 @@
 """The one timer of the node's thread."""
 
-from __future__ import annotations
+from collections.abc import Callable
+lazy import asyncio
 
-from typing import TYPE_CHECKING
-
-from fusee.base.clock import FOREVER_NS
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
+from fusee.base.clock import FOREVER_NS, Clock
 
 SLACK_NS = 1_000_000
 """Added to every delay: uvloop counts whole milliseconds, and may ring up to one too early."""

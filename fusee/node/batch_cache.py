@@ -5,17 +5,11 @@ dictionary access is atomic and batches are immutable. After a miss, the reader 
 read the log.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.base.limits import CACHED_BATCHES_MAX, WINDOW_BYTES_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.vr.tail import LogTail
+lazy from fusee.log.batch import Batch
+lazy from fusee.vr.tail import LogTail
 
 READERS_MAX = 4
 """The run table, the run store's feeder, a run store that is catching up, and the archiver."""

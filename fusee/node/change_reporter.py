@@ -1,19 +1,13 @@
 """Log each change of the primary, and each loss and return of the quorum, once (GN-12)."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
 from fusee.vr.exit_view import asks
 from fusee.vr.reads import quorum_ns
-from fusee.vr.status import Cause
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import Member
-    from fusee.vr.state import ReplicaState
-    from fusee.vr.status import ViewChange
+from fusee.vr.status import Cause, ViewChange
+lazy from fusee.log.superblock import Member
+lazy from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee.node")
 _REASONS = {

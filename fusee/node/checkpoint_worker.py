@@ -6,10 +6,9 @@ Reading and writing chunks and building a store can be slow, and the node's thre
 them. The operations ("duties") run one at a time.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from fusee.vr.checkpoint.store_duties import (
     Build,
@@ -25,15 +24,12 @@ from fusee.vr.checkpoint.store_duties import (
     ReadChunk,
     ReadManifest,
     StageChunk,
+    StoreDuty,
+    StoreOutcome,
     Use,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.base.copy_progress import CopyProgress
-    from fusee.log.superblock import Checkpoint
-    from fusee.vr.checkpoint.store_duties import StoreDuty, StoreOutcome
+lazy from fusee.base.copy_progress import CopyProgress
+lazy from fusee.log.superblock import Checkpoint
 
 
 class CheckpointOperations(Protocol):

@@ -4,15 +4,9 @@ Meanwhile, time advances by the monotonic clock. One second of a wrong clock wou
 every sleep and timeout, which no correction can undo.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.clock_corrections import lead_text
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
+lazy from fusee.base.clock import Clock
 
 LOGGER = logger("fusee")
 JUMP_US = 86_400_000_000

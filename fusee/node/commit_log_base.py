@@ -1,20 +1,14 @@
 """What the standalone and the replicated commit log share: tickets, time and backpressure."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BYTES_MAX
 from fusee.engine.commit_log import Pressure, Stopped
 from fusee.node.clock_jumps import JUMP_US, ClockJumps
 from fusee.vr.tickets import Tickets
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.base.clock import Clock
-    from fusee.base.ids import ShardId, Ticket
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.ids import ShardId, Ticket
 
 
 class CommitLogBase:

@@ -4,16 +4,10 @@ Its view begins and its backups catch up, so every member can finish its check. 
 passed, `HandoverPolicy` hands over to it.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.deploy_verdict import DeployRank, is_within_wait
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.node.status import StatusTracker
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.node.status import StatusTracker
+lazy from fusee.vr.state import ReplicaState
 
 GAP_NS = 5_000_000_000
 """After so long without a primary, the wait begins anew: the others may only now be starting."""

@@ -4,32 +4,26 @@ The node replicates and votes while the application's loop is blocked, and needs
 So the protocol alone would take such a replica for a good successor.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.logging import logger
-from fusee.base.replica_settings import is_of_server, lacks_listener
+from fusee.base.replica_settings import ReplicaSettings, is_of_server, lacks_listener
 from fusee.engine.encryption.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
 from fusee.node.hang_timer import HangTimer
 from fusee.node.starvation_timer import StarvationTimer
 from fusee.vr import hangs
 from fusee.vr.messages import WORKERS_REACH
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.base.replica_settings import ReplicaSettings
-    from fusee.io.host.wakeup import Wake
-    from fusee.node.group_node import GroupNode
-    from fusee.vr.announcements import Announcement
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.node.group_node import GroupNode
+lazy from fusee.vr.announcements import Announcement
 
 LOGGER = logger("fusee.node")
 PROBE_EVERY_NS = 1_000_000_000

@@ -4,17 +4,11 @@ The replicas exchange their wall clocks, from which the protocol derives `TimeBo
 keeps the engine's clock within those bounds.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.logging import logger
 from fusee.vr.clocks import APART_US_MAX, ahead_us
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.node.channel import NodeHandle
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.node.channel import NodeHandle
+lazy from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee")
 APART_NS_MIN = 1_000_000_000

@@ -13,11 +13,10 @@ After a routine input (N-16), the node only sends, writes and publishes commits.
 input, it also checks its role, the members, the run store and its timer.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -27,7 +26,13 @@ from fusee.engine.commit_log import PrimaryRole, Stopped
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.node.admin.reconfig import PendingReconfigs
 from fusee.node.batch_cache import CommittedBatchCache
-from fusee.node.channel import NodeSnapshot, ReignProgress, following_of, initial_snapshot
+from fusee.node.channel import (
+    AppendRequest,
+    NodeSnapshot,
+    ReignProgress,
+    following_of,
+    initial_snapshot,
+)
 from fusee.node.deferral import Deferral
 from fusee.node.group_clock import record_wall_clock
 from fusee.node.handover_policy import HandoverPolicy
@@ -38,25 +43,19 @@ from fusee.node.quiescence import Quiescence
 from fusee.node.status import StatusTracker
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
-from fusee.vr.ready import Ready
+from fusee.vr.ready import Duty, Ready
 from fusee.vr.replica import Replica
 from fusee.vr.status import Cause
 from fusee.vr.tickets import Tickets
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.log.superblock import Member
-    from fusee.node.channel import AppendRequest
-    from fusee.node.checkpoint_worker import CheckpointWorker
-    from fusee.node.storage import GroupStorage
-    from fusee.node.transport import Transport
-    from fusee.vr.checkpoint.store_duties import StoreOutcome
-    from fusee.vr.clocks import TimeBounds
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.ready import Duty
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.log.superblock import Member
+lazy from fusee.node.checkpoint_worker import CheckpointWorker
+lazy from fusee.node.storage import GroupStorage
+lazy from fusee.node.transport import Transport
+lazy from fusee.vr.checkpoint.store_duties import StoreOutcome
+lazy from fusee.vr.clocks import TimeBounds
+lazy from fusee.vr.messages import AnyMessage
+lazy from fusee.vr.state import ReplicaState
 
 BATCHES_AHEAD = 2
 """The most uncommitted batches. Records that arrive meanwhile share the next batch (N-10)."""

@@ -1,18 +1,13 @@
 """Choose the next primary, and decide when a primary hands over by itself (GN-8, GN-10, GN-21)."""
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
 
 from fusee.base.deploy_verdict import DeployRank
 from fusee.vr import hangs
 from fusee.vr.messages import WORKERS_REACH
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.node.status import StatusTracker
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.node.status import StatusTracker
+lazy from fusee.vr.state import ReplicaState
 
 HANDOVER_NS_MAX = 200_000_000
 """How long a handover waits for all proposed batches to commit."""

@@ -1,11 +1,7 @@
 """Measure on the node's thread for how long the application has hung (PG-6)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
+from typing import Final
 
 SAMPLE_NS: Final = 100_000_000
 COUNTED_NS_MAX: Final = 500_000_000

@@ -4,19 +4,14 @@ The file is only for operators. The protocol never reads it, so a file that is m
 cannot be written costs a warning and nothing else.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 import msgspec
 
 from fusee.base.logging import logger
 from fusee.io.disk.durable_files import create_file
 from fusee.vr.status import ViewChange
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 LOGGER = logger("fusee.node")
 HISTORY_FILE = "history.json"

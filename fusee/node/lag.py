@@ -1,19 +1,13 @@
 """Measure how late the node's thread wakes: continuously for timeouts, and on demand for steps."""
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING
+lazy import asyncio
 
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
-
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
 
 SECONDS = 60
 SECOND_NS = 1_000_000_000

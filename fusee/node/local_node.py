@@ -7,26 +7,17 @@ Call every method on the application's loop. A flush takes everything appended s
 one, and one write is in flight at a time.
 """
 
-from __future__ import annotations
+from collections.abc import Callable
 
-from typing import TYPE_CHECKING
-
-from fusee.base.clock import FOREVER_NS
+from fusee.base.clock import FOREVER_NS, Clock
 from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import WINDOW_BATCHES_MAX, WINDOW_BYTES_MAX
 from fusee.engine.commit_log import Pressure, Stopped
-from fusee.log.batch import BatchKind, mark_sections
+from fusee.log.batch import Batch, BatchKind, mark_sections
 from fusee.node.batch_cache import CommittedBatchCache
 from fusee.node.commit_log_base import CommitLogBase
-from fusee.vr.local import on_groups, on_written
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.log.batch import Batch
-    from fusee.node.storage import Storage
-    from fusee.vr.local import LocalState
+from fusee.vr.local import LocalState, on_groups, on_written
+lazy from fusee.node.storage import Storage
 
 _NO_PRESSURE = Pressure.NONE
 

@@ -1,20 +1,14 @@
 """Periodic work on a replica's log: seal it when it is idle, and scrub it for damage."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import Final
 
 from fusee.base.clock import FOREVER_NS
 from fusee.base.logging import logger
 from fusee.vr.ready import Ready
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.log.superblock import BatchId
-    from fusee.node.storage import GroupStorage
-    from fusee.vr.replica import Replica
-
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.node.storage import GroupStorage
+lazy from fusee.vr.replica import Replica
 
 SEAL_NS: Final = 50_000_000
 """How long the log must be idle before it is sealed."""

@@ -5,10 +5,8 @@ so it writes inline on a fast disk. A primary must read acks meanwhile, so it wr
 thread (GN-7).
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.errors import EngineStopped
 from fusee.base.logging import logger
@@ -18,18 +16,14 @@ from fusee.io.wal.replica_open import open_replica_log
 from fusee.io.wal.trial_open import TrialOpen
 from fusee.vr.repair import is_missing
 from fusee.vr.state import Limits, ProtocolTiming
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.base.measurements import Measurements
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.log.archive_hold import ArchiveHold
-    from fusee.log.device import Device
-    from fusee.log.full_trim import FullTrim
-    from fusee.log.segment import SegmentSizes
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.measurements import Measurements
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.log.archive_hold import ArchiveHold
+lazy from fusee.log.device import Device
+lazy from fusee.log.full_trim import FullTrim
+lazy from fusee.log.segment import SegmentSizes
 
 LOGGER = logger("fusee.node")
 

@@ -3,22 +3,16 @@
 Nothing survives the process. The log keeps each batch only until the run store has applied it.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import NO_HASH
 from fusee.node.local_node import LocalNode
 from fusee.vr.local import lone_state, on_recovered, on_view_persisted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.runs.run_index import RunIndex
-    from fusee.log.batch import Batch
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.runs.run_index import RunIndex
+lazy from fusee.log.batch import Batch
 
 
 class MemoryLog:

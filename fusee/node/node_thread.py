@@ -13,18 +13,17 @@ Each publishes first and then wakes the other (`fusee.io.host.wakeup`), and neit
 GN-3 to GN-6 in docs/internals/node.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from fusee.io.host.background import SerialExecutor
 from fusee.io.host.gil import SWITCH_INTERVAL
-from fusee.io.host.wakeup import Wakeup, direct_wakeup, wake_loop
+from fusee.io.host.wakeup import Wake, Wakeup, direct_wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
 from fusee.loop.host_support import new_thread_loop, threads_are_greenlets
@@ -33,35 +32,28 @@ from fusee.node.admin.handler import AdminHandler
 from fusee.node.admin.handover import HandoverBridge
 from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
-from fusee.node.checkpoint_worker import CheckpointWorker
+from fusee.node.checkpoint_worker import CheckpointStore, CheckpointWorker
 from fusee.node.engine_monitor import EngineMonitor
 from fusee.node.group_clock import ClockSkewMonitor
 from fusee.node.group_node import GroupNode
 from fusee.node.lag import LagProbe
 from fusee.node.stalled_connections import CallStallDetector, StallDetector
-from fusee.vr.status import Cause
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.base.ids import OpNumber, Reign
-    from fusee.base.measurements import Measurements
-    from fusee.base.replica_settings import ReplicaSettings
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.io.net.tls import Tls
-    from fusee.log.superblock import Checkpoint
-    from fusee.node.admin.request_bridge import RequestBridge
-    from fusee.node.batch_cache import CommittedBatchCache
-    from fusee.node.channel import AppendRequest, NodeSnapshot
-    from fusee.node.checkpoint_worker import CheckpointStore
-    from fusee.node.history_file import HistoryFile
-    from fusee.node.storage import GroupStorage
-    from fusee.node.transport import Transport
-    from fusee.vr.clocks import TimeBounds
-    from fusee.vr.state import ReplicaState
-    from fusee.vr.status import NodeStatus, ViewChange
-    from fusee.wire.hello import LocalIdentity
+from fusee.vr.status import Cause, NodeStatus, ViewChange
+lazy from fusee.base.ids import OpNumber, Reign
+lazy from fusee.base.measurements import Measurements
+lazy from fusee.base.replica_settings import ReplicaSettings
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.log.superblock import Checkpoint
+lazy from fusee.node.admin.request_bridge import RequestBridge
+lazy from fusee.node.batch_cache import CommittedBatchCache
+lazy from fusee.node.channel import AppendRequest, NodeSnapshot
+lazy from fusee.node.history_file import HistoryFile
+lazy from fusee.node.storage import GroupStorage
+lazy from fusee.node.transport import Transport
+lazy from fusee.vr.clocks import TimeBounds
+lazy from fusee.vr.state import ReplicaState
+lazy from fusee.wire.hello import LocalIdentity
 
 CLOSE_S = 10.0
 """How long `close` waits. After that, the disk is assumed to hang and the thread is abandoned."""

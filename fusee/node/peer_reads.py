@@ -1,18 +1,13 @@
 """Read the log for lagging peers without delaying the node's thread (PG-3)."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+lazy from fusee.log.batch import Batch
+lazy from fusee.node.storage import GroupStorage
+lazy from fusee.vr.ready import ReadLog
 
-    from fusee.log.batch import Batch
-    from fusee.node.storage import GroupStorage
-    from fusee.vr.ready import ReadLog
-
-    Schedule = Callable[[Callable[[], None]], object]
+type Schedule = Callable[[Callable[[], None]], object]
 
 
 def _at_once(work: Callable[[], None]) -> None:

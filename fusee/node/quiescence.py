@@ -8,17 +8,12 @@ engine first *quiesces* as it does before a handover: it starts no new work, and
 functions a grace period. Only the end of the reign lets it work again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.wire.admin_messages import InterruptedStep, OperationStarted
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.vr.state import ReplicaState
 
 SETTLE_NS = round(HANDOVER_SETTLE_S * 1e9)
 ENGINE_IS_LATE = OperationStarted(

@@ -10,28 +10,21 @@ the uncommitted groups, which may or may not survive (`take_undecided`).
 as fast as the replicas' disks allow.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable
 from itertools import chain, groupby
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from fusee.base.errors import Overloaded
 from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
 from fusee.base.limits import WAITING_CALLS_MAX, WINDOW_BYTES_MAX
-from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Stopped
-from fusee.node.channel import AppendRequest
+from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Role, Stopped
+from fusee.node.channel import AppendRequest, NodeHandle, NodeSnapshot, ReignProgress
 from fusee.node.commit_log_base import CommitLogBase
 from fusee.node.group_clock import GroupClock
 from fusee.vr.tickets import Tickets
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.commit_log import Role
-    from fusee.log.batch import Batch
-    from fusee.node.channel import NodeHandle, NodeSnapshot, ReignProgress
+lazy from fusee.base.clock import Clock
+lazy from fusee.log.batch import Batch
 
 AtomicGroup = list[tuple[ShardId, bytes]]
 """The records appended under one ticket, in the form that `append_together` accepts."""

@@ -7,14 +7,11 @@ A probe goes to the server's loop and back to the node's. A server that is merel
 the first half, and its successor would be just as busy.
 """
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
 
 SLOW_NS: Final = 250_000_000
 """A probe that takes this long is slow."""

@@ -4,11 +4,8 @@ Any thread may call `status`, even while the node's thread hangs on its disk, wh
 operators need it most. It reads the fields without a lock, so they may come from different moments.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import VIEW_CHANGES_KEPT_MAX
 from fusee.base.logging import logger
@@ -16,18 +13,14 @@ from fusee.base.replica_settings import differing_keys
 from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.exit_view import asks
-from fusee.vr.reconfig.learners import late_members
+from fusee.vr.reconfig.learners import PendingTable, late_members
 from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
 from fusee.vr.repair import is_missing
-from fusee.vr.state import ReplicaStatus
+from fusee.vr.state import ReplicaState, ReplicaStatus
 from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.base.deploy_verdict import DeployVerdict
-    from fusee.log.superblock import Member
-    from fusee.vr.reconfig.learners import PendingTable
-    from fusee.vr.state import ReplicaState
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.deploy_verdict import DeployVerdict
+lazy from fusee.log.superblock import Member
 
 LOGGER = logger("fusee.node")
 MS = 1_000_000

@@ -1,15 +1,11 @@
 """The interfaces through which a node writes its log: standalone and in a group."""
 
-from __future__ import annotations
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
-from typing import TYPE_CHECKING, Protocol
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId
-    from fusee.vr.ready import Duty, ReadLog
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Duty, ReadLog
 
 
 class Storage(Protocol):

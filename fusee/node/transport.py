@@ -1,13 +1,10 @@
 """What the node of a group needs of the network."""
 
-from __future__ import annotations
+from typing import Protocol
 
-from typing import TYPE_CHECKING, Protocol
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import Member
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.reconfig.members import MemberTable
+lazy from fusee.log.superblock import Member
+lazy from fusee.vr.messages import AnyMessage
+lazy from fusee.vr.reconfig.members import MemberTable
 
 
 class Transport(Protocol):

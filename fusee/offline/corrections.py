@@ -1,27 +1,20 @@
 """Find the corrections of group time in the directories of a group that has stopped (TM-4)."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.runs.hidden_runs import read_corrections
 from fusee.engine.runs.run_table import CLOCK_ID
-from fusee.log.batch import DATA, sections
+from fusee.log.batch import DATA, Batch, sections
 from fusee.offline.runs import OfflineRuns
 from fusee.record.group import decode_records, decode_section
 from fusee.record.kinds import ClockCorrected
 from fusee.store.read_only_copy import open_copy
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from fusee.io.wal.read_only import ReadOnlyLog
-    from fusee.log.batch import Batch
+lazy from fusee.io.wal.read_only import ReadOnlyLog
 
 _CLOCK_ID = CLOCK_ID.encode()
 

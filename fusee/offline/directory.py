@@ -5,13 +5,12 @@ boot count in the superblock, which is how the reader notices. To read the runs,
 `fusee.offline.runs`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys
+from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.io.disk.directory import check_platform, find_holder, locked_for_reading
@@ -19,13 +18,7 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-    from pathlib import Path
-
-    from fusee.log.superblock import Superblock
-
+lazy from fusee.log.superblock import Superblock
 
 ATTEMPTS_MAX = 5
 

@@ -5,35 +5,28 @@ newest run of each group, then the second newest, and so on. Workflows take turn
 many positions does not crowd out the others.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
 from heapq import heappush, heappushpop
 from itertools import chain, islice, zip_longest
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+lazy from pathlib import Path
 
 import msgspec
 
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.encryption.stored_keys import item_groups, key_ids_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
-from fusee.engine.runs.run_state import RunState, records_of
-from fusee.engine.runs.run_table import CLOCK_ID, ENCRYPTION_MARKER
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.run_table import CLOCK_ID, ENCRYPTION_MARKER, RunTable
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import encode_records, group_head
 from fusee.record.kinds import Drawn, Scheduled
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from pathlib import Path
-
-    from fusee.engine.runs.run_state import FinishedRun
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.record.encryption.cipher import Cipher
 
 
 class ExportResult(msgspec.Struct, frozen=True):

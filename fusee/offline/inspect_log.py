@@ -1,10 +1,9 @@
 """Verify and describe a directory's log, without locking or changing it."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 import msgspec
 
@@ -13,20 +12,14 @@ from fusee.io.disk.directory import find_holder
 from fusee.log import superblock as sb
 from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan
-from fusee.log.segment import segment_name, segment_number
+from fusee.log.segment import SegmentHeader, segment_name, segment_number
 from fusee.offline.directory import read_directory
 from fusee.offline.runs import check_log_covers_store
 from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import StoreRejected
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
-    from fusee.io.disk.file_device import FileDevice
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import Superblock
+lazy from fusee.io.disk.file_device import FileDevice
+lazy from fusee.log.recovery.log_end import LogEnd
+lazy from fusee.log.superblock import Superblock
 
 
 class SegmentFacts(msgspec.Struct, frozen=True):

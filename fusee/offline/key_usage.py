@@ -1,9 +1,7 @@
 """Find out which encryption keys the runs of a directory need. This needs no key."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 import msgspec
 
@@ -11,9 +9,6 @@ from fusee.engine.encryption.stored_keys import key_ids_of
 from fusee.engine.stored_calls import read_calls
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.cipher import key_id_of
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 class KeyUsage(msgspec.Struct, frozen=True):

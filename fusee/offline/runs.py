@@ -10,8 +10,10 @@ raises an error that gives its position.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
+lazy from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
@@ -29,15 +31,10 @@ from fusee.store.location import MemoryLocation
 from fusee.store.read_only_copy import open_copy
 from fusee.store.reader import Reader
 from fusee.store.validation import open_database
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from pathlib import Path
-
-    from fusee.io.disk.file_device import FileDevice
-    from fusee.log.batch import Batch
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.io.disk.file_device import FileDevice
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.recovery.log_end import LogEnd
+lazy from fusee.record.encryption.cipher import Cipher
 
 T = TypeVar("T")
 

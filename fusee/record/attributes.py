@@ -4,8 +4,6 @@ Each value is stored with its kind, because a time is stored as microseconds and
 compared with numbers. Ints and floats are one kind, so that `Total > 100` matches both.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import IntEnum
 from typing import Any

@@ -7,8 +7,6 @@ The format works on bytes and knows nothing of JSON, so it serves lists, strings
 Only `Delta` and `apply_delta` are part of the stored format. `diff` may change between releases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Annotated, Final
 from zlib import crc32

@@ -10,19 +10,14 @@ A run encodes the head of its groups once (`group_head`) and appends marks and r
 turn costs one encoding and one copy.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Mapping, Sequence
 from struct import Struct
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 
 from fusee.record.kinds import Described, Queued, StoredRecord
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from fusee.base.ids import ShardId
+lazy from fusee.base.ids import ShardId
 
 STARTS = 1
 """Mark: the group begins a run."""

@@ -1,7 +1,5 @@
 """The stored names that identify schedules and the runs that they start. They never change."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

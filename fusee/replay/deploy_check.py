@@ -7,12 +7,11 @@
 The same check serves a standalone engine, a replica and a worker. Each has its own `RunSource`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
+from collections.abc import Callable, Collection, Iterator
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -32,25 +31,18 @@ from fusee.base.logging import logger
 from fusee.engine.encryption.policy import hold_text_without_data
 from fusee.engine.program import detailed
 from fusee.engine.runs.reserved_ids import is_schedule
-from fusee.engine.runs.run_index import NothingStored
-from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_index import NothingStored, StoredRun
+from fusee.engine.runs.run_state import Hold, RunState
 from fusee.engine.runs.run_table import DamagedTable, RunTable
 from fusee.engine.turns.accepted_inputs import UNREADABLE_INPUT
 from fusee.record.encryption.turns import TurnCodec
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
-from fusee.replay.runs import NOT_THE_CODE, Replay
+from fusee.replay.runs import NOT_THE_CODE, Replay, ReplayOptions
 from fusee.replay.slices import Slices
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-
-    from fusee.base.run_survey import Place, RunKey, ScheduledCode, Survey
-    from fusee.engine.runs.run_index import StoredRun
-    from fusee.engine.runs.run_state import Hold
-    from fusee.io.host.environment import Environment
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.replay.runs import ReplayOptions
-    from fusee.sdk.registry import Registry
+lazy from fusee.base.run_survey import Place, RunKey, ScheduledCode, Survey
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.registry import Registry
 
 LOGGER = logger("fusee.deploy_check")
 RETRY_S = 1.0

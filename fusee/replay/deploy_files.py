@@ -4,11 +4,11 @@ Both are small files beside the log. They need no format level, so they work in 
 upgrade. A file that is missing or damaged only makes the next check stricter.
 """
 
-from __future__ import annotations
-
 import os
 import threading
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Iterable
+from typing import TypeVar
+lazy from pathlib import Path
 
 import msgspec
 
@@ -17,12 +17,7 @@ from fusee.base.logging import logger
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.io.disk.directory import SERVED_FILE
 from fusee.io.disk.durable_files import create_file
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from pathlib import Path
-
-    from fusee.io.host.environment import BackgroundJob, Environment
+lazy from fusee.io.host.environment import BackgroundJob, Environment
 
 T = TypeVar("T")
 LOGGER = logger("fusee")

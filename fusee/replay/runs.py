@@ -4,12 +4,9 @@ The engine's own code replays the runs, on an in-memory log. No step runs, no ti
 nothing is stored.
 """
 
-from __future__ import annotations
-
-from collections.abc import Sequence
+from collections.abc import Collection, Generator, Iterable, Sequence
 from contextlib import contextmanager
 from random import Random
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -24,7 +21,7 @@ from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.encryption.policy import KEY_MISSING
 from fusee.engine.ops.continue_as_new import read_signals
-from fusee.engine.program import DetailedReason, detailed
+from fusee.engine.program import DetailedReason, Program, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.runs.lifecycle import unload
 from fusee.engine.runs.run_state import FinishedRun, Hold, RunState, records_of
@@ -38,26 +35,19 @@ from fusee.journal.control import read_control
 from fusee.journal.history import build_history
 from fusee.journal.input_findings import input_findings
 from fusee.journal.links import ChildLimits
-from fusee.journal.machine import USUAL_LIMITS, JournalLimits
+from fusee.journal.machine import USUAL_LIMITS, JournalLimits, Machine
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
 from fusee.node.memory_log import memory_node
-from fusee.record.kinds import Stage, Status, is_unchecked
+from fusee.record.kinds import NextStart, Stage, Status, is_unchecked
 from fusee.sdk.activation import Activation
 from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.schedules.operations import refusal_of_input
 from fusee.values.failure.recorded import text_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Generator, Iterable
-
-    from fusee.engine.program import Program
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.journal.machine import Machine
-    from fusee.record.kinds import NextStart
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.steps.step_task import StepTask
 
 DIFFERS = DetailedReason("differs")
 """The reason for a run that no engine would hold, but that would go on otherwise than it has."""

@@ -1,16 +1,9 @@
 """Keep a bounded sample of runs that has each workflow, version and place of waiting (DC-2)."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Hashable
 
-from fusee.base.run_survey import Place
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable
-
-    from fusee.base.run_survey import RunKey
+from fusee.base.run_survey import Place, RunKey
 
 RUNS_MAX = 20_000
 RUNS_PER_PLACE_MAX = 1_000

@@ -1,12 +1,8 @@
 """Divide long work on an event loop into slices, with pauses for the loop's other work (DC-5)."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.io.host.environment import Environment
+lazy from fusee.io.host.environment import Environment
 
 SLICE_S = 0.004
 PIECES_PER_TURN = 8

@@ -6,32 +6,34 @@ store. The first reads no journal and has no time limit, so it finds every workf
 second tells the places of waiting apart for as long as its time lasts.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, cast
+from collections.abc import Callable, Collection, Container, Hashable, Sequence
+from typing import cast
 
 import msgspec
 
 from fusee.admin.status.schedules import code_to_start
-from fusee.base.run_survey import Place, ScheduledCode, Survey
+from fusee.base.run_survey import Place, RunKey, ScheduledCode, Survey
 from fusee.engine.runs.hidden_runs import read_corrections
 from fusee.engine.runs.run_index import StoredRun
 from fusee.engine.runs.run_state import RunState
 from fusee.engine.served_builds import unreadable_inputs
 from fusee.record.attributes import changed
 from fusee.record.group import decode_journal, decode_records, encode_journal
-from fusee.record.kinds import Completed, Described, NextStart, OpKind, Parked, Scheduled, Started
+from fusee.record.kinds import (
+    Completed,
+    Described,
+    NextStart,
+    OpKind,
+    Parked,
+    Scheduled,
+    Started,
+    StoredRecord,
+)
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.replay.sample import Sample
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Container, Hashable, Sequence
-
-    from fusee.base.run_survey import RunKey
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.kinds import StoredRecord
-    from fusee.replay.slices import Slices
-    from fusee.store.reader import Reader
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.replay.slices import Slices
+lazy from fusee.store.reader import Reader
 
 ROWS_AT_ONCE = 2_000
 JOURNALS_AT_ONCE = 100

@@ -1,12 +1,18 @@
 """Answer the requests of the `fusee` command."""
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TypeVar, cast
 
 from fusee.admin.handler import answer_request, encode_answer
-from fusee.admin.messages import OwnerInfo, Progress, Refusal, RefusalKind, decode_request
+from fusee.admin.messages import (
+    CompactStore,
+    OwnerInfo,
+    Progress,
+    Refusal,
+    RefusalKind,
+    TrimLog,
+    decode_request,
+)
 from fusee.api.requests import (
     CheckStartRequest,
     CodeTypesRequest,
@@ -22,12 +28,10 @@ from fusee.engine.encryption.policy import is_confidential
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.runtime.backends.interface import BackendKind, WorkerHost
 from fusee.wire.frame import BadFrame
-
-if TYPE_CHECKING:
-    from fusee.admin.messages import CompactStore, TrimLog
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.runtime.store_sync.upkeep import StoreUpkeep
+lazy from fusee.client.code_types import code_types
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.runtime.store_sync.upkeep import StoreUpkeep
 
 R = TypeVar("R")
 
@@ -161,8 +165,6 @@ class OwnerTarget:
         elif (
             isinstance(sent, CodeTypesRequest) and (code := self._known_code()) and not code.others
         ):
-            from fusee.client.code_types import code_types  # A late import (LI-1).
-
             return cast("R", code_types(code.registry))
         return await self._runtime.client.call(request)
 

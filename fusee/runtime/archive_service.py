@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from msgspec.structs import replace
 
@@ -22,19 +23,14 @@ from fusee.base.limits import ARCHIVE_SEGMENT_BYTES, CACHED_BATCHES_MAX, KIB, MI
 from fusee.base.logging import logger
 from fusee.base.measurements import ArchiveMeasurements
 from fusee.runtime.service import Service
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.api.archive_report import ArchiveReport
-    from fusee.client.local import Handler
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.runtime.backends.interface import Backend, Controller
-    from fusee.runtime.config import BackupConfig
-    from fusee.runtime.store_sync.feeder import RunStoreService
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.api.archive_report import ArchiveReport
+lazy from fusee.client.local import Handler
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.runtime.backends.interface import Backend, Controller
+lazy from fusee.runtime.config import BackupConfig
+lazy from fusee.runtime.store_sync.feeder import RunStoreService
+lazy from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee.backup")
 TIMER_S = 1.0

@@ -4,11 +4,10 @@ The engine marks no step for this, so that a step costs nothing more. The answer
 stack of the loop's thread, and from the context variables of its current task.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextvars import Context
-from typing import TYPE_CHECKING, NamedTuple
+from types import FrameType
+from typing import NamedTuple
 
 from fusee.executor.attempt import Attempt
 from fusee.executor.eager_task import RESUME_CODE
@@ -16,11 +15,7 @@ from fusee.executor.runner import StepRunner
 from fusee.io.host.frames import frame_of
 from fusee.sdk.current import CURRENT
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
-
-if TYPE_CHECKING:
-    from types import FrameType
-
-    from fusee.engine.turns.turn_monitor import TurnMonitor
+lazy from fusee.engine.turns.turn_monitor import TurnMonitor
 
 _BEGIN_CODE = StepRunner._begin_async.__code__  # pyright: ignore[reportPrivateUsage]
 

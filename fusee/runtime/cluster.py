@@ -1,7 +1,5 @@
 """`Cluster`: the replicas of a group, and which of them this process is."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from datetime import timedelta

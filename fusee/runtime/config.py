@@ -4,8 +4,6 @@ To add a setting, add a field here and a row to docs/reference/configuration.md.
 environment, `fusee config` and the JSON Schema all follow from the fields.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields

@@ -4,13 +4,12 @@ A variable wins over the file, and the file over the default. Every error names 
 variable, and what to write instead.
 """
 
-from __future__ import annotations
-
 import os
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -26,13 +25,10 @@ from fusee.runtime.config import (
     TABLES,
     ClusterConfig,
     EngineConfig,
+    Setting,
+    StrPath,
     policy_of,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from fusee.runtime.config import Setting, StrPath
 
 CONFIG_VARIABLE = "FUSEE_CONFIG"
 DEFAULT_FILES = (Path("fusee.toml"), Path("/etc/fusee/fusee.toml"))

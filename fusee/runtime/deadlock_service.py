@@ -1,19 +1,13 @@
 """The service that has the primary search its queues for deadlocks (QU-16, QU-17)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.runtime.service import Service
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.core import Core, RunQueues
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.journal.pieces import Scan
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.core import Core, RunQueues
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.journal.pieces import Scan
 
 PAUSE_S = 2.0
 """The pause before a search. An engine that commits nothing does not search."""

@@ -4,8 +4,6 @@ The body of a worker only idles, so its process would outlive the engine, and no
 it. As with `asyncio.timeout`, the body's task is cancelled, and the exit replaces that error.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,17 +1,11 @@
 """`EngineNode`: the commit log of an open engine, as the runtime drives it."""
 
-from __future__ import annotations
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
-from typing import TYPE_CHECKING, Protocol
-
-from fusee.engine.commit_log import CommitLog
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.base.ids import OpNumber, Ticket
-    from fusee.engine.commit_log import Stopped
-    from fusee.log.batch import Batch
+from fusee.engine.commit_log import CommitLog, Stopped
+lazy from fusee.base.ids import OpNumber, Ticket
+lazy from fusee.log.batch import Batch
 
 
 class EngineNode(CommitLog, Protocol):

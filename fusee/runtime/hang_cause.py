@@ -4,20 +4,15 @@ A debugger never counts. A step counts only if the user has set `hang_timeout`, 
 would run it a second time although it may still finish.
 """
 
-from __future__ import annotations
-
 import threading
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy import asyncio
 
 from fusee.executor.attempt import Attempt
 from fusee.runtime.blocker import find_blocker
 from fusee.runtime.watchdog import is_debugged
-
-if TYPE_CHECKING:
-    import asyncio
-
-    from fusee.engine.turns.turn_monitor import TurnMonitor
-    from fusee.executor.runner import StepRunner
+lazy from fusee.engine.turns.turn_monitor import TurnMonitor
+lazy from fusee.executor.runner import StepRunner
 
 
 class HangCause(Protocol):

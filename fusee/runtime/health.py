@@ -4,26 +4,19 @@ Each health endpoint has its own `HealthMonitor` on its own thread. A monitor on
 engine and the node publish.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
 from fusee.admin.health.checks import ApplyLagTracker, Certificate, EngineStage, Vitals
 from fusee.io.host.loop_probe import LoopProbe
-from fusee.vr.status import Condition
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
-    from fusee.io.net.tls import Tls
-    from fusee.runtime.backends.interface import Controller
-    from fusee.runtime.backends.standalone import OpenProgress
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.vr.status import NodeStatus
+from fusee.vr.status import Condition, NodeStatus
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.runtime.backends.interface import Controller
+lazy from fusee.runtime.backends.standalone import OpenProgress
+lazy from fusee.runtime.lifecycle import Runtime
 
 
 class HealthMonitor:

@@ -5,16 +5,13 @@ coroutines. Closing always returns. `Runtime` does not know whether the engine i
 replicated; its `Backend` does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
-from fusee.api.requests import FOR_POOLS
+from fusee.api.requests import FOR_POOLS, Caller
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import EngineStopped, NotPrimary
@@ -38,8 +35,8 @@ from fusee.loop.illegal import refuse
 from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.runtime.backends.interface import WorkerHost
-from fusee.runtime.config import MEMORY, policy_of
+from fusee.runtime.backends.interface import Backend, Controller, WorkerHost
+from fusee.runtime.config import MEMORY, EngineConfig, policy_of
 from fusee.runtime.engine_block import EngineBlock
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
@@ -51,26 +48,22 @@ from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import log_lines
 from fusee.values.failure.recorded import repr_of, text_of
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Caller
-    from fusee.base.clock import Clock
-    from fusee.base.deploy_verdict import DeployVerdict
-    from fusee.base.measurements import ArchiveMeasurements, Measurements
-    from fusee.client.local import LocalDispatcher
-    from fusee.io.host.environment import Environment
-    from fusee.io.net.tls import ChainEnd
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.replay.deploy_files import DeployFiles
-    from fusee.runtime.backends.interface import Backend, Controller
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.runtime.parts import CommandTarget
-    from fusee.runtime.served_pools import ServedPools
-    from fusee.runtime.service import Service
-    from fusee.runtime.store_sync.feeder import StoreFeeder
-    from fusee.step_worker.serving import Serving
+lazy from fusee.admin.handler import CommandTarget
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.deploy_verdict import DeployVerdict
+lazy from fusee.base.measurements import ArchiveMeasurements, Measurements
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.net.tls import ChainEnd
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.replay.deploy_files import DeployFiles
+lazy from fusee.runtime.deploy_check.setup import create_check
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.served_pools import ServedPools
+lazy from fusee.runtime.service import Service
+lazy from fusee.runtime.store_sync.feeder import StoreFeeder
+lazy from fusee.step_worker.serving import Serving
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
@@ -145,8 +138,6 @@ class Runtime:
         self.deploy_check: DeployCheck | None = None
         self._deploy_files: DeployFiles | None = None
         if config.deploy_check and not registry.is_empty:
-            from fusee.runtime.deploy_check.setup import create_check  # Few engines need it.
-
             self.deploy_check = create_check(config, registry, environment, cipher)
 
     @property
@@ -157,8 +148,6 @@ class Runtime:
     def deploy_files(self) -> DeployFiles:
         """Return what the directory remembers for deploy checks."""
         if self._deploy_files is None:
-            from fusee.replay.deploy_files import DeployFiles  # A late import (LI-1).
-
             directory = self.backend.directory
             path = None if directory is None else directory.path
             self._deploy_files = DeployFiles(path, self.environment)
@@ -202,8 +191,6 @@ class Runtime:
         if not (self._servings and self.was_opened) or self._closed or self.stopped is not None:
             return
         if self._pools is None:
-            from fusee.runtime.served_pools import ServedPools  # A late import (LI-1).
-
             self._pools = ServedPools(self._parts, self.backend, self.controller, self.cipher)
         self._pools.follow(self._servings)
 

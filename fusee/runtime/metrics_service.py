@@ -5,17 +5,16 @@ has one timer for what must also be measured while the engine idles: the lag of 
 held and retrying runs, the failing schedules, the free space and a server's workers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
 import sqlite3
 from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.admin.status.schedules import failing_schedules
 from fusee.base.errors import FuseeError
@@ -26,6 +25,7 @@ from fusee.base.measurements import (
     DiskUsage,
     LimitUsage,
     Measurements,
+    PoolUsage,
 )
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.encryption.policy import has_marker
@@ -35,19 +35,12 @@ from fusee.io.host.background import StillWorking
 from fusee.log.batch import BatchKind, sections
 from fusee.log.segment import segment_number, spare_number
 from fusee.record.group import decode_section
-from fusee.runtime.backends.interface import WorkerHost
+from fusee.runtime.backends.interface import Backend, WorkerHost
 from fusee.runtime.service import Service
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
-    from pathlib import Path
-
-    from fusee.base.measurements import PoolUsage
-    from fusee.engine.core import Core
-    from fusee.engine.steps.permits import LimitInfo
-    from fusee.io.host.environment import Environment
-    from fusee.runtime.backends.interface import Backend
-    from fusee.runtime.store_sync.feeder import RunStoreService
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.runtime.store_sync.feeder import RunStoreService
 
 TIMER_S = 0.25
 DISK_EVERY_S = 10.0

@@ -6,39 +6,28 @@ neither open nor close anything, and add no field to it. A service gets only the
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable
+lazy import asyncio
 
 import msgspec
 
 from fusee.base.durations import seconds
 from fusee.client.handlers import HANDLERS
 from fusee.client.local import LocalDispatcher
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.admin.handler import AdminTarget
-    from fusee.base.remote_versions import RemoteVersions
-    from fusee.engine.core import Core
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.executor.runner import StepRunner
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.replay.deploy_files import DeployFiles
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.runtime.pump import Pump
-    from fusee.runtime.tick_scheduler import TickScheduler
-    from fusee.sdk.registry import Registry
-
-    class CommandTarget(AdminTarget, Protocol):
-        """Answers the `fusee` command. It exists only for type checks: its base is late (LI-1)."""
-
-        async def answer(self, body: bytes) -> bytes:
-            """Answer an encoded request that has come over the network."""
-            ...
+lazy from fusee.admin.handler import CommandTarget
+lazy from fusee.base.remote_versions import RemoteVersions
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.replay.deploy_files import DeployFiles
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.pump import Pump
+lazy from fusee.runtime.tick_scheduler import TickScheduler
+lazy from fusee.sdk.registry import Registry
 
 
 class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):

@@ -4,8 +4,6 @@ Almost any text is a valid relative path. An engine would create it, and then st
 runs, or keep its backup on the very disk that the backup should outlive.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -8,21 +8,16 @@ returning to the event loop, until the turns of the iteration are used up (SP-1)
 only when there is something to do: `wake` schedules it once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import _set_running_loop  # pyright: ignore[reportPrivateUsage]
-from typing import TYPE_CHECKING, TypeVarTuple
+from collections.abc import Callable, Sized
+from typing import TypeVarTuple
 
 from fusee.engine.ops.step import start_attempt
 from fusee.loop.asyncgens import AsyncgenHooks
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sized
-
-    from fusee.base.clock import Clock
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.runtime.engine_node import EngineNode
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.runtime.engine_node import EngineNode
 
 Args = TypeVarTuple("Args")
 

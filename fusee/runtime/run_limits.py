@@ -1,14 +1,8 @@
 """The bounds of a run. They are not in `config`, whose readers need not import the journal."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import JournalLimits
-
-if TYPE_CHECKING:
-    from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.config import EngineConfig
 
 
 def journal_limits_of(config: EngineConfig) -> JournalLimits:

@@ -1,20 +1,14 @@
 """The pools that an open engine serves (`Engine.serve`)."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.base.deploy_verdict import rank_of
 from fusee.step_worker.served import ServedWorker, ServingEngine
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.backends.interface import Backend, Controller
-    from fusee.runtime.parts import EngineParts
-    from fusee.step_worker.serving import Serving
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.runtime.backends.interface import Backend, Controller
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.step_worker.serving import Serving
 
 
 class ServedPools:

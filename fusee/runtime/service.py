@@ -1,7 +1,5 @@
 """The interface of the parts that live as long as an open engine."""
 
-from __future__ import annotations
-
 
 class Service:
     """A part that the engine starts, ticks for background work, and closes.

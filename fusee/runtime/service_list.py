@@ -4,39 +4,37 @@ To add a part that lives as long as the engine, write a `Service` and add it to 
 service that only one kind of backend needs goes into that backend's `create_services`.
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 from fusee.runtime.deadlock_service import DeadlockService
-from fusee.runtime.late_imports import METRICS_MODULES, save_late_modules
+from fusee.runtime.late_imports import save_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.runtime.watchdog import Watchdog
 from fusee.telemetry import has_provider
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.admin.handler import AdminTarget
-    from fusee.admin.socket.server import AdminServer
-    from fusee.api.requests import Caller
-    from fusee.engine.core import Core
-    from fusee.engine.turns.turn_monitor import TurnMonitor
-    from fusee.executor.runner import StepRunner
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.runtime.archive_service import ArchiveService
-    from fusee.runtime.backends.interface import Backend, Controller
-    from fusee.runtime.config import BackupConfig
-    from fusee.runtime.metrics_service import MetricsService
-    from fusee.runtime.parts import EngineParts
+lazy from fusee.admin.handler import AdminTarget
+lazy from fusee.admin.socket.address import SOCKET_FILE
+lazy from fusee.admin.socket.server import AdminServer
+lazy from fusee.api.requests import Caller
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.turns.turn_monitor import TurnMonitor
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.runtime.archive_service import ArchiveService
+lazy from fusee.runtime.backends.interface import Backend, Controller
+lazy from fusee.runtime.config import BackupConfig
+lazy from fusee.runtime.metrics_service import MetricsService
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.telemetry.calls import TracingCaller
+lazy from fusee.telemetry.propagators import load_propagators
+lazy from fusee.telemetry.runs import RunTelemetry
 
 LOGGER = logger("fusee.admin")
 
@@ -94,9 +92,6 @@ class ServiceList:
         self.started.append(service)
 
     def _create_archive(self, config: BackupConfig) -> Service:
-        # Imported here because most engines have no backup.
-        from fusee.runtime.archive_service import ArchiveService
-
         assert self.store is not None, "an engine with a backup has a run store"
         parts = self._parts
         self.archive = ArchiveService(
@@ -113,10 +108,6 @@ class ServiceList:
         return self.archive
 
     def _create_metrics(self) -> Service:
-        # Imported here because most engines have no metrics.
-        from fusee.runtime.metrics_service import MetricsService
-
-        save_late_modules(METRICS_MODULES)
         parts, local = self._parts, self._controller.local
         self.metrics = MetricsService(
             parts.core,
@@ -175,10 +166,6 @@ class AdminSocketService(Service):
 
     def start(self) -> None:
         """Listen at the socket. A failure is logged, and the engine opens without it."""
-        # Imported here because an engine in memory has no socket.
-        from fusee.admin.socket.address import SOCKET_FILE
-        from fusee.admin.socket.server import AdminServer
-
         server = AdminServer(self._directory, self._make_target)
         try:
             server.open()
@@ -209,13 +196,7 @@ class TelemetryService(Service):
     """Reports calls, step attempts and runs to the application's OpenTelemetry provider."""
 
     def __init__(self, core: Core, runner: StepRunner, client: Caller) -> None:
-        # Imported here: these modules need OpenTelemetry, which is an extra.
-        from fusee.telemetry.propagators import load_propagators
-
         load_propagators()  # The other modules would fail to import with a missing propagator.
-        from fusee.telemetry.calls import TracingCaller
-        from fusee.telemetry.runs import RunTelemetry
-
         self._core = core
         self._runner = runner
         self.caller = TracingCaller(client)

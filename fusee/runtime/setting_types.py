@@ -1,12 +1,10 @@
 """The types of settings: how each is read from text, checked, and described in the schema."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, cast, get_args
+from collections.abc import Callable, Mapping
+from typing import Any, cast, get_args
 
 import msgspec
 
@@ -17,9 +15,6 @@ from fusee.base.durations import seconds
 from fusee.base.limits import BUILD_BYTES_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.runtime.path_mistakes import check_not_mistaken
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _BOOLEANS = {
     **dict.fromkeys(("true", "yes", "on", "1"), True),

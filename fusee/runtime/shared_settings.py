@@ -5,22 +5,16 @@ something off. Each setting is in exactly one of the four collections below, and
 `tests/runtime/test_shared_settings.py` fails for a new one until it is.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
 from fusee.base.replica_settings import LISTEN, MODE, NOT_SET, ReplicaSettings
-from fusee.runtime.config import BACKUP, SETTINGS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.config import EngineConfig
-    from fusee.sdk.registry import Registry
+from fusee.runtime.config import BACKUP, SETTINGS, EngineConfig
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.registry import Registry
 
 
 def _plain(value: object) -> str:

@@ -1,16 +1,11 @@
 """Report the engine's state to systemd, for units with `Type=notify` and `WatchdogSec=`."""
 
-from __future__ import annotations
-
 import os
 import socket
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
 
 LOGGER = logger("fusee")
 EXTEND_EVERY_S = 5.0

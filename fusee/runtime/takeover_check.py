@@ -5,28 +5,21 @@ rotation or a deploy, or while no quorum has this replica's first key. It then r
 because runs start, end and are deleted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.admin.status.schedules import scheduled_code
 from fusee.base.errors import FuseeError
-from fusee.engine.encryption.key_agreement import WITHHELD
+from fusee.engine.encryption.key_agreement import WITHHELD, GroupKeys
 from fusee.engine.encryption.policy import has_marker
 from fusee.engine.encryption.stored_keys import key_ids_of, newest_key_id
 from fusee.engine.runs.run_table import DamagedTable
 from fusee.io.host.background import StillWorking
 from fusee.runtime.service import Service
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.engine.encryption.key_agreement import GroupKeys
-    from fusee.node.engine_monitor import EngineMonitor
-    from fusee.runtime.store_sync.feeder import RunStoreService
+lazy from fusee.engine.core import Core
+lazy from fusee.node.engine_monitor import EngineMonitor
+lazy from fusee.runtime.store_sync.feeder import RunStoreService
 
 PAUSE_FACTOR = 20
 """The pause after each slice of a search is this many times as long as the slice took."""

@@ -6,17 +6,11 @@ run `DELAY_S` after the engine became active, or as soon as `DUE_BYTES` have gon
 idle engine has no timer here.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.base.limits import KIB
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.engine_node import EngineNode
 
 DELAY_S = 0.05
 """A fifth of the shortest pause between two transactions of the run store (RS-26)."""

@@ -9,19 +9,13 @@ A run of three steps needs about ten passes of the loop, so even a short slice i
 double its latency. A pause also leaves the GIL to the threads that write and replicate the log.
 """
 
-from __future__ import annotations
-
 from asyncio import _set_running_loop  # pyright: ignore[reportPrivateUsage]
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.base.limits import TIME_SLICE_NS
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.core import Core
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.core import Core
 
 SHORT_SLICE_NS = 100_000
 SLICE_NS_MAX = 25_000_000

@@ -9,22 +9,17 @@ when no turn is running, the thread posts a callback to the loop and measures th
 A pause in a debugger does not count as blocking (T-12).
 """
 
-from __future__ import annotations
-
 import sys
 import threading
-from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
 from fusee.io.host.frames import frame_of
 from fusee.io.host.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.turn_monitor import TurnMonitor
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.turns.turn_monitor import TurnMonitor
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
 
 LOGGER = logger("fusee")
 SAMPLES = 4

@@ -3,17 +3,13 @@
 The answer refuses starts and reports deadlocks, so in doubt it is that the code can go on.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Iterable, Reversible
+from typing import Any, cast
 
 from fusee.loop.task_group import exit_group
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.ops.children import Child
 from fusee.sdk.ops.map_items import map_items
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Reversible
 
 _JOINS = {
     ("asyncio.tasks", "_wait"),

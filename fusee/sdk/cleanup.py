@@ -11,22 +11,17 @@ So does a run that has returned, once those tasks only wait (CT-17).
 Nothing is recorded: all of this follows from the state of the tasks, which a replay restores.
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable
+from typing import Any
+lazy from asyncio import Future
 
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.run_rules import RunRules
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.op import StepOp
 from fusee.sdk.source import wait_or_raise_site
-
-if TYPE_CHECKING:
-    from asyncio import Future
-    from collections.abc import Callable, Iterable
-
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 _NAMED_MAX = 10
 """How many tasks one line of the log names."""

@@ -1,18 +1,14 @@
 """`current_step()`, through which a step function learns about its current attempt."""
 
-from __future__ import annotations
-
 import inspect
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import Any, Literal, Protocol
 
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.values.codec.payload import codec_for
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 _DETAILS = codec_for(Any, where="the details of a heartbeat", limit=HEARTBEAT_DETAILS_BYTES_MAX)
 encode_details = _DETAILS.encode

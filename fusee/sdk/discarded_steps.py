@@ -3,18 +3,13 @@
 Noting the line of each call would slow every step, so this reads the source after a failure.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 import sys
+from collections.abc import Iterable
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 from fusee.base.exits import on_error
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 _MODULES_MAX = 64
 

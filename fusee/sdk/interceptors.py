@@ -5,15 +5,15 @@ cannot change an outcome, so it may be added or removed while runs are open (IC-
 be refused by it, because a caller then gets the error and nothing is recorded.
 """
 
-from __future__ import annotations
-
 import inspect
 import pickle
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextvars import Context as VarContext
 from dataclasses import dataclass
 from functools import cached_property, partial
 from traceback import format_tb
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeVar
+lazy from contextlib import AbstractContextManager
 
 from fusee.api.run_options import decode_headers, read_only_headers
 from fusee.base.exceptions import link_of
@@ -21,17 +21,10 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.logging import logger
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.loop.current_loop import RunningLoop
-from fusee.sdk.current import CURRENT
+from fusee.sdk.current import CURRENT, InterceptedStep
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
-    from contextlib import AbstractContextManager
-    from contextvars import Context as VarContext
-
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.machine import Machine
-    from fusee.sdk.current import InterceptedStep
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.journal.machine import Machine
 
 T = TypeVar("T")
 _Method = Literal["start", "run", "step"]

@@ -3,12 +3,10 @@
 The objects are only definitions. The engine counts permits by name in `fusee.engine.steps.permits`.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable
 from enum import Enum
-from typing import TYPE_CHECKING, Self, cast
+from typing import Self, cast
 from uuid import UUID
 
 from fusee.base.durations import to_us
@@ -16,9 +14,7 @@ from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.base.names import check_name
 from fusee.engine.steps.permits import LimitUse
 from fusee.record.kinds import LimitRule
-
-if TYPE_CHECKING:
-    from fusee.sdk.retry import Duration
+lazy from fusee.sdk.retry import Duration
 
 
 class BaseLimit:

@@ -8,8 +8,6 @@ so that a wrong value is rejected instead of being widened to `object`. The rece
 covariant, so that `print(await ctx.wait_for(review))` is accepted.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Any, Generic, Protocol, TypeVar, get_args
 

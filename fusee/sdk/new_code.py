@@ -1,12 +1,7 @@
 """Decide whether a mistake in workflow code may hold a run, which may have recorded it (GD-3)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.machine import Machine
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.journal.machine import Machine
 
 
 def executes_new_code(run: RunState, machine: Machine) -> bool:

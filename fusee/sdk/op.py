@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import Context as VarContext
 from contextvars import copy_context
-from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
+from typing import Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.run_rules import NEWEST_RULES, RunRules, call_at_level
@@ -24,9 +24,7 @@ from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
 from fusee.values.codec.payload import Codec
 from fusee.values.codec.plan import JsonSource
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 T = TypeVar("T")
 

@@ -6,11 +6,10 @@ that a replay will not repeat. The caller then gets `ReadOnlyViolation`, and the
 `spoiled`. The engine evicts it and replays its journal, which has no trace of the query.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from contextvars import Context as VarContext
+from typing import Any
 
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
 from fusee.base.exits import pass_on_exit
@@ -18,15 +17,11 @@ from fusee.loop.current_loop import RunningLoop
 from fusee.sdk.run_snapshot import Change, Snapshot
 from fusee.sdk.source import definition_site
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from contextvars import Context as VarContext
-
-    from fusee.loop.workflow_loop import WorkflowLoop
-    from fusee.sdk.messages import Query
-    from fusee.sdk.query_checks import HandlerChecks, QueryChecks
-    from fusee.sdk.workflow import Workflow
-    from fusee.values.codec.payload import Codec
+lazy from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.sdk.messages import Query
+lazy from fusee.sdk.query_checks import HandlerChecks, QueryChecks
+lazy from fusee.sdk.workflow import Workflow
+lazy from fusee.values.codec.payload import Codec
 
 _IN_QUERY = "a query handler: a query reads, it changes nothing"
 

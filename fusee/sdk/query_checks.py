@@ -5,8 +5,6 @@ sample that shrinks as its state grows. A handler is always checked if its own c
 variable or an object from outside, or once it has changed a run.
 """
 
-from __future__ import annotations
-
 import dis
 from functools import partial
 from types import CodeType, MethodType

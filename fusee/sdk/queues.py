@@ -3,10 +3,9 @@
 The object is only a definition. `fusee.engine.queues` admits the runs.
 """
 
-from __future__ import annotations
-
 import copy
-from typing import TYPE_CHECKING, Self
+from collections.abc import Iterable
+from typing import Self
 from uuid import UUID
 
 from msgspec.structs import replace
@@ -17,12 +16,8 @@ from fusee.base.limits import PRIORITY_MAX, QUEUE_KEY_SPACE, QUEUE_NAMES_MAX
 from fusee.base.names import check_name
 from fusee.record.kinds import QueueOptions, QueueRule
 from fusee.sdk.limits import check_count, check_period, key_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.api.run_options import RunOptions
-    from fusee.sdk.retry import Duration
+lazy from fusee.api.run_options import RunOptions
+lazy from fusee.sdk.retry import Duration
 
 DEFINED_NAMES: set[str] = set()
 """The queues that this process has defined. A deferred start in one needs no check (SQ-6)."""

@@ -1,11 +1,9 @@
 """The workflows that an engine was opened with, by name and version."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.errors import UnknownWorkflow
 from fusee.base.language import open_option
@@ -16,11 +14,11 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.limits import LimitOption, rules_of, uses_of
 from fusee.sdk.step import limits_among
 from fusee.sdk.workflow import Workflow
-
-if TYPE_CHECKING:
-    from fusee.api.code_types import CodeTypes
-    from fusee.base.diagnostics.entry import Finding
-    from fusee.sdk.interceptors import Interceptor, InterceptorChain
+lazy from fusee.api.code_types import CodeTypes
+lazy from fusee.base.diagnostics.entry import Finding
+lazy from fusee.sdk.interceptors import Interceptor, InterceptorChain
+lazy from fusee.sdk.queues import rules_of_queues
+lazy from fusee.sdk.schedules import workflow_v1
 
 LOGGER = logger("fusee")
 
@@ -72,8 +70,6 @@ class Registry:
             (one.name, one.version): one.queue.options for one in self if one.queue is not None
         }
         if queues or "fusee.sdk.queues" in sys.modules:  # Otherwise no `Queue` exists.
-            from fusee.sdk.queues import rules_of_queues
-
             self.queues = rules_of_queues(queues, [*(one.queue for one in self), *in_modules])
 
     def __iter__(self) -> Any:
@@ -87,8 +83,6 @@ class Registry:
         """Return the versions of a workflow of Fusee itself. An engine without code runs none."""
         if name != SCHEDULE_WORKFLOW or self.is_empty:
             return {}
-        from fusee.sdk.schedules import workflow_v1  # Most engines have no schedules.
-
         return {workflow_v1.schedule.version: workflow_v1.schedule}
 
     def check_known(self, name: str) -> None:
@@ -151,8 +145,6 @@ def chain_of(interceptors: Iterable[Interceptor]) -> InterceptorChain | None:
     """Check the argument `interceptors`, and return None if it is empty. Raises `TypeError`."""
     if not interceptors:
         return None
-    from fusee.sdk.interceptors import InterceptorChain  # Most applications have none.
-
     return InterceptorChain(interceptors)
 
 

@@ -4,8 +4,6 @@ The delay after attempt n is `min(max, initial * factor ** (n - 1)) * (1 ± jitt
 drawn once and the due time is recorded, so a crash neither shortens nor restarts a delay.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import timedelta

@@ -5,12 +5,10 @@ wrote it is committed, and not again on replay. Levels and handlers are those of
 `fusee.workflow`.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable
 from traceback import format_exception, format_tb
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.diagnostics.entry import WARNING, Finding, Line
 from fusee.base.diagnostics.tracker import Tracker
@@ -19,9 +17,7 @@ from fusee.base.language import is_host
 from fusee.base.logging import emit, logger
 from fusee.values.failure.credentials import mask_text
 from fusee.values.failure.recorded import STACK_MARK, clean, repr_of
-
-if TYPE_CHECKING:
-    from fusee.sdk.unawaited import TrackedOp
+lazy from fusee.sdk.unawaited import TrackedOp
 
 LOGGER = logger("fusee.workflow")
 

@@ -5,12 +5,11 @@ the application's classes. Other objects of libraries may change for reasons of 
 here runs a user's code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys
 from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, IntEnum
 from functools import lru_cache, partial
 from itertools import chain, count
@@ -24,16 +23,13 @@ from types import (
     MethodType,
     SimpleNamespace,
 )
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.sdk.source import is_application_file
 from fusee.values.codec.plan import class_of
 from fusee.values.main_module import workflow_modules
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    Reader = Callable[[Any], Sequence[object]]
+type Reader = Callable[[Any], Sequence[object]]
 
 OBJECTS_MAX = 20_000
 """A snapshot has the contents of the nearest objects, until it has seen this many."""

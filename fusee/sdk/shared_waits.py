@@ -1,19 +1,15 @@
 """Tell the user where a run waits for an object of another run or loop."""
 
-from __future__ import annotations
-
 from traceback import walk_tb
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.errors import NonDeterminism
 from fusee.engine.program import SHARED_OBJECT_HINT
 from fusee.loop.refusals import REFUSAL, wrong_loop_error
 from fusee.loop.shared_objects import awaited_frames, task_in_shared_wait, woken_task
 from fusee.sdk.source import application_site
-
-if TYPE_CHECKING:
-    from fusee.journal.machine import Machine
-    from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.journal.machine import Machine
+lazy from fusee.loop.workflow_loop import WorkflowLoop
 
 
 def shared_wait_site(loop: WorkflowLoop) -> str | None:

@@ -1,7 +1,5 @@
 """Find places in the user's code, and format them like "shop.py:41 in checkout"."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable

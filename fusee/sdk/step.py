@@ -4,8 +4,6 @@ Any callable can be a step. `@step(...)` only attaches options and returns the f
 other code can still call it normally.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import inspect

@@ -1,24 +1,18 @@
 """`Stream`, the name and the value type of the items that a run sends to its readers."""
 
-from __future__ import annotations
-
+from collections.abc import Coroutine
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from fusee.base.errors import FuseeError
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.base.run_rules import call_at_level
 from fusee.sdk.context import current_context
-from fusee.sdk.current import CURRENT
+from fusee.sdk.current import CURRENT, FullBuffer
 from fusee.sdk.messages import type_arguments
 from fusee.values.codec.payload import Codec, codec_for
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.current import FullBuffer
+lazy from fusee.sdk.activation import Activation
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

@@ -8,18 +8,14 @@ Code that will await an operation keeps a reference to it. So an operation that 
 refers to at the end of a turn has been forgotten. Steps are not checked, because they run anyway.
 """
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.journal.texts import operation_text
 from fusee.record.kinds import OpKind
 from fusee.sdk.source import call_place, place_text
-
-if TYPE_CHECKING:
-    from fusee.loop.workflow_loop import WorkflowLoop
-    from fusee.sdk.op import Op
+lazy from fusee.loop.workflow_loop import WorkflowLoop
+lazy from fusee.sdk.op import Op
 
 _CALLS = {
     OpKind.SLEEP: "ctx.sleep(...)",

@@ -5,8 +5,6 @@ reports a dropped handle, but also that of a race's loser, so this module decide
 count. It refers to handles weakly, because their errors keep frames of the code alive.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from weakref import ref
 
@@ -20,6 +18,7 @@ from fusee.journal.texts import operation_text
 from fusee.record.kinds import OpKind
 from fusee.sdk.op import Op, StepOp
 from fusee.sdk.ops.children import Child
+lazy from fusee.sdk.discarded_steps import is_discarded
 
 _CHILD_ENDS = WorkflowFailed, WorkflowCancelled, WorkflowTerminated, WorkflowTimedOut
 
@@ -91,8 +90,6 @@ class UnawaitedFailures:
 
 def _is_released(op: Op[Any], module: str) -> bool:
     """Return whether the code has said that it does not need an operation's outcome."""
-    from fusee.sdk.discarded_steps import is_discarded  # A late import (LI-1).
-
     if isinstance(op, Child):  # A refused start is another matter: its work is not done.
         return op._names_policy and isinstance(op.exception(), _CHILD_ENDS)  # pyright: ignore[reportPrivateUsage]
     return isinstance(op, StepOp) and is_discarded(

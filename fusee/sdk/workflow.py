@@ -1,14 +1,11 @@
 """The `@workflow` decorator, which defines a function that the engine can run and replay."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from datetime import timedelta
 from functools import cached_property
 from math import ceil
 from typing import (
-    TYPE_CHECKING,
     Any,
     Concatenate,
     Generic,
@@ -30,9 +27,7 @@ from fusee.record.kinds import RETENTION_S
 from fusee.sdk.context import Context
 from fusee.values.codec.signature import CallSignature
 from fusee.values.main_module import workflow_modules
-
-if TYPE_CHECKING:
-    from fusee.sdk.queues import Queue
+lazy from fusee.sdk.queues import Queue
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -151,8 +146,6 @@ def name_bare_argument(workflow: Workflow[Any, Any], data: bytes) -> bytes:
 
 
 def _check_queue(queue: object) -> Queue:
-    from fusee.sdk.queues import Queue  # A late import (LI-1).
-
     if not isinstance(queue, Queue):
         raise TypeError(f"queue={queue!r}: give a fusee.Queue, which defines the bounds")
     if queue.options.key:

@@ -5,9 +5,7 @@ meanwhile do not shift the pages. It also holds the time of the first page, so t
 same on every page.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 
@@ -16,10 +14,7 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import BadQuery
 from fusee.record.attributes import AttributeKind
-from fusee.search.expressions import text_of
-
-if TYPE_CHECKING:
-    from fusee.search.expressions import Search
+from fusee.search.expressions import Search, text_of
 
 _Whole = Annotated[int, msgspec.Meta(le=2**63 - 1)]
 """A cursor is untrusted input, and may hold a larger number than SQLite accepts."""

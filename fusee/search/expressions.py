@@ -7,8 +7,6 @@ Parsing a tree's text gives the same tree, so texts that differ only in spacing 
 keywords are the same query. docs/reference/search.md has the grammar.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

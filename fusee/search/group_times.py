@@ -1,18 +1,22 @@
 """Put a query's times of start and end into group time, which the run store holds (TM-4)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from fusee.search.expressions import All, Among, AnyOf, Between, Compare, Instant, Not
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock_corrections import ClockCorrections
-    from fusee.search.expressions import Condition, Search, Value
+from fusee.search.expressions import (
+    All,
+    Among,
+    AnyOf,
+    Between,
+    Compare,
+    Condition,
+    Instant,
+    Not,
+    Search,
+    Value,
+)
+lazy from fusee.base.clock_corrections import ClockCorrections
 
 _FIELDS = ("started", "closed")
 

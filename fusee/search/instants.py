@@ -1,7 +1,5 @@
 """Read the dates and times in a query."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 from fusee.base.durations import instant_us

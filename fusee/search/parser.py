@@ -4,10 +4,8 @@ Keywords are not reserved: `Order = 'tea' ORDER BY Order` is a valid query about
 "Order".
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, cast, get_args
+from typing import cast, get_args
 
 from fusee.base.durations import to_us
 from fusee.base.limits import QUERY_CONDITIONS_MAX, QUERY_DEPTH_MAX
@@ -28,14 +26,12 @@ from fusee.search.expressions import (
     QueryField,
     Search,
     StartsWith,
+    Value,
 )
 from fusee.search.instants import parse_instant
 from fusee.search.resolve import FIELDS
 from fusee.search.tokenizer import BUILT_IN_PREFIX, Token, TokenKind, bad, tokenize
-
-if TYPE_CHECKING:
-    from fusee.base.errors import BadQuery
-    from fusee.search.expressions import Value
+lazy from fusee.base.errors import BadQuery
 
 _COMPARISONS = get_args(Comparison)
 _TESTS = "=, !=, <, <=, >, >=, IN, NOT IN, BETWEEN, STARTS WITH, CONTAINS, IS NULL or IS NOT NULL"

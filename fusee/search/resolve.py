@@ -7,10 +7,7 @@ Applications may have attributes named like the newer built-in fields, such as `
 then means the attribute, and `run.state` always means the field (FR-3).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -36,9 +33,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.instants import parse_instant
 from fusee.search.tokenizer import BUILT_IN_PREFIX, bad
-
-if TYPE_CHECKING:
-    from fusee.base.errors import BadQuery
+lazy from fusee.base.errors import BadQuery
 
 TEXT, LIST, NUMBER, BOOL, TIME = AttributeKind
 

@@ -1,7 +1,5 @@
 """Split the text of a query into tokens, each with its offset."""
 
-from __future__ import annotations
-
 from enum import Enum
 from string import ascii_letters, digits
 

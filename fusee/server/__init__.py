@@ -9,8 +9,6 @@
 rules are in docs/internals/server.md, and the messages in docs/internals/worker-protocol.md.
 """
 
-from __future__ import annotations
-
 from fusee.server.server import Server
 
 __all__ = ["Server"]

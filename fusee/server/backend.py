@@ -4,37 +4,30 @@ The directory, the log, the node, the run store and their services stay as they 
 controller differs, so a directory can be opened in either way.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.worker_report import WorkerInfo, WorkerReport
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.runtime.backends.interface import BackendKind
+from fusee.runtime.backends.interface import BackendKind, Controller, GetDeployFiles
 from fusee.runtime.backends.standalone import StandaloneBackend
 from fusee.server.controllers import GroupServerController, StandaloneServerController
 from fusee.server.coordinator import Coordinator
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.base.certificate_expiry import CertificateExpiry
-    from fusee.base.clock import Clock
-    from fusee.client.local import LocalDispatcher
-    from fusee.io.net.tls import Tls
-    from fusee.log.archive_hold import ArchiveHold
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.runtime.backends.interface import Controller, GetDeployFiles
-    from fusee.runtime.backends.replicated import ReplicatedBackend
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.runtime.parts import EngineParts
-    from fusee.runtime.service import Service
-    from fusee.runtime.store_sync.startup import OpenedStore
-    from fusee.server.leases import LeaseTiming
-    from fusee.server.session import Session
+lazy from fusee.base.certificate_expiry import CertificateExpiry
+lazy from fusee.base.clock import Clock
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.log.archive_hold import ArchiveHold
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.runtime.backends.replicated import ReplicatedBackend
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.runtime.service import Service
+lazy from fusee.runtime.store_sync.startup import OpenedStore
+lazy from fusee.server.leases import LeaseTiming
+lazy from fusee.server.session import Session
 
 
 class ServerBackend:

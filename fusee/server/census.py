@@ -5,21 +5,15 @@ in the background, only while its answer can change a placement, and is repeated
 that have ended. Runs that start in between are added as they are appended.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections import defaultdict
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.io.host.background import StillWorking
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.wire.worker_messages import Code
+lazy from fusee.wire.worker_messages import Code
 
 PAUSE_S_MIN = 2.0
 PAUSE_FACTOR = 20

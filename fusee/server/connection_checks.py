@@ -7,22 +7,14 @@ one would succeed. Only the other side knows its present files, and which author
 The server asks for the checks, so that it can bound the handshakes that they cause.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from heapq import nsmallest
-from typing import TYPE_CHECKING
 
 from fusee.base.worker_report import SessionCertificate, StrandedSession
 from fusee.io.net.tls import ChainEnd
-from fusee.server.session import printable
-from fusee.wire.worker_messages import CheckConnections
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.server.session import Session
-    from fusee.wire.worker_messages import CertificatesChecked, ServersReached
+from fusee.server.session import Session, printable
+from fusee.wire.worker_messages import CertificatesChecked, CheckConnections, ServersReached
+lazy from fusee.base.clock import Clock
 
 FIRST_NS = 2_000_000_000
 """The age of a session at its first check. A client that only makes one call is gone by then."""

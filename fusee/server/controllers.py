@@ -3,27 +3,22 @@
 Where an engine would begin to replay its runs, a server begins to take workers instead.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from fusee.base.ids import OpNumber
 from fusee.client.retries import RetryingCaller
 from fusee.client.router import no_primary_answered
 from fusee.engine.roles import Roles
-from fusee.runtime.backends.roles import RoleController
+from fusee.runtime.backends.roles import Membership, RoleController
 from fusee.server.dispatcher import ServerHandlers
-
-if TYPE_CHECKING:
-    from fusee.api.requests import Request
-    from fusee.base.errors import EngineError, EngineStopped
-    from fusee.engine.commit_log import GroupCommitLog
-    from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.runtime.backends.roles import Membership
-    from fusee.runtime.parts import EngineParts
-    from fusee.server.coordinator import Coordinator
-    from fusee.wire.calls import StepOutcome
+lazy from fusee.api.requests import Request
+lazy from fusee.base.errors import EngineError, EngineStopped
+lazy from fusee.engine.commit_log import GroupCommitLog
+lazy from fusee.engine.projection.recovery import Recovery
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.server.coordinator import Coordinator
+lazy from fusee.wire.calls import StepOutcome
 
 T = TypeVar("T")
 

@@ -1,32 +1,23 @@
 """Serve the workers' deploy checks, and waive those that are not needed (DC-1, DC-10, DC-12)."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
-from fusee.base.deploy_verdict import DeployRank, DeployState, rank_of
+from fusee.base.deploy_verdict import DeployRank, DeployState, DeployVerdict, rank_of
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.logging import logger
 from fusee.replay.deploy_files import Served, held_runs
 from fusee.replay.slices import Slices
 from fusee.replay.survey import survey_of
-from fusee.server.serving_builds import DefaultFleetBuilds, NamedFleetBuilds
-from fusee.wire.worker_messages import LookUpFailed, Surveyed, WaiveCheck
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.base.deploy_verdict import DeployVerdict
-    from fusee.base.run_survey import RunKey, Survey
-    from fusee.runtime.parts import EngineParts
-    from fusee.server.leases import LeaseTable
-    from fusee.server.serving_builds import ServingBuilds
-    from fusee.server.session import Fleet, Session
-    from fusee.wire.worker_messages import AskSurvey, DeployChecked
+from fusee.server.serving_builds import DefaultFleetBuilds, NamedFleetBuilds, ServingBuilds
+from fusee.wire.worker_messages import AskSurvey, DeployChecked, LookUpFailed, Surveyed, WaiveCheck
+lazy from fusee.base.run_survey import RunKey, Survey
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.server.leases import LeaseTable
+lazy from fusee.server.session import Fleet, Session
 
 LOGGER = logger("fusee.server")
 NOTE_S = 1.0

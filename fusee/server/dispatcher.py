@@ -5,10 +5,9 @@ the shard has no owner, it answers reads from its own table, so runs can be insp
 worker. If the shard is vacant, it also records the requests that control a run (SV-17).
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from collections.abc import Coroutine
+from typing import Any, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -26,21 +25,17 @@ from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.server.control import ControlRecorder
 from fusee.server.fleet_changes import FleetChange
-from fusee.server.reign import can_read
+from fusee.server.reign import Reign, can_read
 from fusee.server.routing import no_worker_has, reply_of
 from fusee.server.session import PendingCall
 from fusee.wire.worker_messages import NO_WORKER, Answer, Retry
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from fusee.base.fleets import FleetInfo
-    from fusee.client.local import Handler, LocalDispatcher
-    from fusee.engine.command_types import ControlResult
-    from fusee.engine.stored_calls import StoredCallInfo
-    from fusee.server.coordinator import Coordinator
-    from fusee.server.reign import Reign
-    from fusee.server.stored_calls import StoredCalls
+lazy from fusee.base.fleets import FleetInfo
+lazy from fusee.client.code_types import merged
+lazy from fusee.client.local import Handler, LocalDispatcher
+lazy from fusee.engine.command_types import ControlResult
+lazy from fusee.engine.stored_calls import StoredCallInfo
+lazy from fusee.server.coordinator import Coordinator
+lazy from fusee.server.stored_calls import StoredCalls
 
 T = TypeVar("T")
 
@@ -196,8 +191,6 @@ class ServerHandlers:
 
     async def _code_types(self, request: requests.CodeTypesRequest) -> CodeTypes:
         """Collect the types of each workflow from a worker that has its preferred version."""
-        from fusee.client.code_types import merged  # A late import (LI-1).
-
         reign, found = self._reign(), CodeTypes()
         home_of, workers = reign.fleets.home_of, reign.leases.eligible()
         names = {name for one in workers for name, _ in one.code if home_of(name) is one.fleet}

@@ -4,28 +4,23 @@ The counts of runs come from the run store. That query reads every active run, s
 background, and only while the server has fleets.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections import Counter
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError, RunStoreDamaged
 from fusee.base.fleets import FleetInfo
 from fusee.io.host.background import StillWorking
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-
-if TYPE_CHECKING:
-    from fusee.client.local import LocalDispatcher
-    from fusee.runtime.parts import EngineParts
-    from fusee.server.holds import HeldRuns
-    from fusee.server.leases import LeaseTable
-    from fusee.server.queues import QueueService
-    from fusee.server.routing import CallRouter
-    from fusee.server.session import Fleet
-    from fusee.server.stored_calls import StoredCalls
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.server.holds import HeldRuns
+lazy from fusee.server.leases import LeaseTable
+lazy from fusee.server.queues import QueueService
+lazy from fusee.server.routing import CallRouter
+lazy from fusee.server.session import Fleet
+lazy from fusee.server.stored_calls import StoredCalls
 
 PAUSE_S_MIN = 2.0
 PAUSE_FACTOR = 50

@@ -1,18 +1,12 @@
 """Move a workflow or retire a fleet, at an operator's request (FL-8)."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
 
 from fusee.base.errors import ConfigError, NotPrimary
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.server.reign import Reign
-    from fusee.server.session import Fleet
+lazy from fusee.server.reign import Reign
+lazy from fusee.server.session import Fleet
 
 CHECK_S = 0.05
 """How often a request looks whether its moves are done."""

@@ -5,25 +5,19 @@
 A workflow that has no runs moves without that pause.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import Protocol, cast
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import FLEET_WORKFLOWS_MAX
 from fusee.base.logging import logger
 from fusee.engine.runs.run_state import RunState
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.server.session import code_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.server.fleets import FleetTable
-    from fusee.server.session import Fleet
-    from fusee.store.reader import Reader
+from fusee.server.session import Fleet, code_of
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.server.fleets import FleetTable
+lazy from fusee.store.reader import Reader
 
 LOGGER = logger("fusee.server")
 

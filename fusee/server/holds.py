@@ -1,19 +1,14 @@
 """Mirror the workers' held runs in the server's run table, where lists and metrics find them."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.program import DetailedReason
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.runs.run_state import Hold, RunState
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.server.session import Fleet, Session
-    from fusee.wire.worker_messages import Code, Holds
+lazy from fusee.engine.core import Core
+lazy from fusee.server.session import Fleet, Session
+lazy from fusee.wire.worker_messages import Code, Holds
 
 
 class HeldRuns:

@@ -4,22 +4,16 @@ The *key in use* is the one with which the workers encrypt. The server knows onl
 every ciphertext shows in the clear, so it needs no record of its own.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Sequence
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SESSIONS_MAX
 from fusee.base.logging import logger
 from fusee.engine.encryption.stored_keys import newest_key_id
 from fusee.wire.worker_messages import EndReason, SessionEnd
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from fusee.base.clock import Clock
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.server.session import Session
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.server.session import Session
 
 LOGGER = logger("fusee.server")
 ABSENCE_NS = 300 * 1_000_000_000

@@ -14,12 +14,11 @@ Each fleet has its own lease of each shard (FL-1). The server knows a lease by i
 64 times the number of the fleet, plus the shard. Sessions and messages have only shards.
 """
 
-from __future__ import annotations
-
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from fusee.base.checksum import shard_of
 from fusee.base.deploy_verdict import DeployRank, is_within_wait, rank_of
@@ -29,19 +28,13 @@ from fusee.engine.runs.run_table import LEASES_ID
 from fusee.record.kinds import LeaseRow, LeasesChanged
 from fusee.server.fleet_moves import FleetMoves
 from fusee.server.placement import Placement
-from fusee.server.session import SessionError
+from fusee.server.session import Fleet, Session, SessionError
 from fusee.server.stragglers import StragglerTable
-from fusee.wire.worker_messages import EndReason, Grant, Revoke
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.base.clock import Clock
-    from fusee.engine.core import Core
-    from fusee.server.census import CodeCensus
-    from fusee.server.fleets import FleetTable
-    from fusee.server.session import Fleet, Session
-    from fusee.wire.worker_messages import Code
+from fusee.wire.worker_messages import Code, EndReason, Grant, Revoke
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.core import Core
+lazy from fusee.server.census import CodeCensus
+lazy from fusee.server.fleets import FleetTable
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Accept workers on a Unix socket and on TCP, check their credentials, and pass their bytes on."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os
@@ -9,8 +7,10 @@ import socket
 import struct
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, cast
+from typing import cast
+lazy from pathlib import Path
 
 from fusee.admin.socket.address import bind_owner, owner_address, unbind_owner
 from fusee.base.addresses import join_address
@@ -21,19 +21,12 @@ from fusee.io.host.busy_poll import BusyPoller
 from fusee.io.net.acceptor import ProtocolServer
 from fusee.io.net.listener import Listener
 from fusee.io.net.local_users import user_refusal
-from fusee.io.net.tls import EXPIRED, names_of
-from fusee.server.session import Peer
+from fusee.io.net.tls import EXPIRED, Tls, names_of
+from fusee.server.session import Peer, Session
 from fusee.wire.certificate_roles import check_worker_certificate
 from fusee.wire.packets import encode_hello
 from fusee.wire.worker_messages import EndReason, SessionEnd
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.io.net.tls import Tls
-    from fusee.server.coordinator import Coordinator
-    from fusee.server.session import Session
+lazy from fusee.server.coordinator import Coordinator
 
 HANDSHAKE_S = 10.0
 LINGER_S = 1.0

@@ -4,30 +4,22 @@ The table has the committed groups that the store has not applied yet, so it win
 a run (SV-13). Each function raises `RunStoreDamaged` if the store cannot be read.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from heapq import nsmallest
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import KIB
 from fusee.engine.runs.run_index import Due
-from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.group import encode_journal
-from fusee.store.reader import ALL_WORKFLOWS
-from fusee.wire.worker_messages import IdState, RunData
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.runs.run_state import FinishedRun
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.server.fleets import FleetTable
-    from fusee.server.session import Fleet
-    from fusee.store.reader import Reader, WorkflowSet
-    from fusee.wire.worker_messages import DueRun, ListDue, LookUp
+from fusee.store.reader import ALL_WORKFLOWS, Reader, WorkflowSet
+from fusee.wire.worker_messages import DueRun, IdState, ListDue, LookUp, RunData
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.server.fleets import FleetTable
+lazy from fusee.server.session import Fleet
 
 ATTACHED_BYTES_MAX = 64 * KIB
 """A larger journal is not sent with a call, because its owner may already have it."""

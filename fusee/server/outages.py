@@ -5,18 +5,13 @@ its shards. A shard that moves has no owner for a moment, which only matters if 
 worker that was refused for its keys or its certificate never appears in the leases at all.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from fusee.base.worker_report import LostWorker
-from fusee.wire.worker_messages import EndReason
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.server.leases import LeaseTable, LeaseTiming
-    from fusee.server.session import Session
-    from fusee.wire.worker_messages import SessionEnd
+from fusee.wire.worker_messages import EndReason, SessionEnd
+lazy from fusee.base.clock import Clock
+lazy from fusee.server.leases import LeaseTable, LeaseTiming
+lazy from fusee.server.session import Session
 
 LOST_NS = 3600 * 1_000_000_000
 """A lost worker that nothing replaces is forgotten after this: it may have been scaled down."""

@@ -4,12 +4,12 @@ Only the use of slow rates is recorded. A worker declares its permits at the sta
 and the permits of an ended session stay taken until its lease has lapsed or its worker is back.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+lazy import asyncio
 
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_SIZE_MAX, NAME_BYTES_MAX, PERMIT_REQUESTS_MAX
@@ -17,19 +17,13 @@ from fusee.engine.commands.limits import load_limits
 from fusee.engine.steps.permits import LimitUse, PermitTable
 from fusee.engine.steps.stored_rates import load_rates
 from fusee.executor.limiter import DELAY_S_MIN
-from fusee.server.session import SessionError
+from fusee.server.session import Session, SessionError
 from fusee.wire.worker_messages import EndReason, PermitsGranted
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.core import Core
-    from fusee.record.kinds import LimitRule
-    from fusee.server.leases import LeaseTable, LeaseTiming
-    from fusee.server.session import Session
-    from fusee.wire import worker_messages as messages
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.core import Core
+lazy from fusee.record.kinds import LimitRule
+lazy from fusee.server.leases import LeaseTable, LeaseTiming
+lazy from fusee.wire import worker_messages as messages
 
 
 @dataclass(slots=True, eq=False)

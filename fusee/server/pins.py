@@ -7,15 +7,12 @@ ID to its fleet, until that has answered all calls for the ID.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
-
-if TYPE_CHECKING:
-    from fusee.server.leases import LeaseTable
-    from fusee.server.session import Fleet, PendingCall
-    from fusee.server.shared_log import SharedLog
+lazy from fusee.server.leases import LeaseTable
+lazy from fusee.server.session import Fleet, PendingCall
+lazy from fusee.server.shared_log import SharedLog
 
 
 @dataclass(slots=True)

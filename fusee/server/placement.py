@@ -1,14 +1,10 @@
 """Choose the worker for each shard: first by the code that it needs, then by load (SV-6, SV-8)."""
 
-from __future__ import annotations
+from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Set as AbstractSet
+from typing import Protocol
 
-from typing import TYPE_CHECKING, Protocol
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-    from collections.abc import Set as AbstractSet
-
-    from fusee.wire.worker_messages import Code
+lazy from fusee.wire.worker_messages import Code
 
 
 class Candidate(Protocol):

@@ -5,32 +5,30 @@ owner of the run's shard to record the admission. A slot in advance is only in m
 the reign, as do the sessions that could use it.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.queues.admitter import Admitter
-from fusee.engine.queues.policy import Waiter
+from fusee.engine.queues.policy import RunKey, Waiter
 from fusee.engine.queues.runs import QueuedRuns
-from fusee.record.group import CLOSES, QUEUED_HEAD, last_queued
+from fusee.record.group import CLOSES, QUEUED_HEAD, Group, last_queued
 from fusee.server.lookups import size_of, state_for_call
-from fusee.server.session import SessionError
-from fusee.wire.worker_messages import Admit, EndReason, PlaceAnswer, QueueRules
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.core import Core
-    from fusee.engine.queues.policy import RunKey
-    from fusee.record.group import Group
-    from fusee.record.kinds import QueueRule
-    from fusee.server.leases import LeaseTable
-    from fusee.server.session import Session
-    from fusee.wire.worker_messages import AskPlace, DeclareQueues, KeepSlot
+from fusee.server.session import Session, SessionError
+from fusee.wire.worker_messages import (
+    Admit,
+    AskPlace,
+    DeclareQueues,
+    EndReason,
+    KeepSlot,
+    PlaceAnswer,
+    QueueRules,
+)
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.core import Core
+lazy from fusee.record.kinds import QueueRule
+lazy from fusee.server.leases import LeaseTable
 
 PLACE_NS = 10_000_000_000
 """How long a place is kept for a start that has not been committed."""

@@ -4,12 +4,11 @@ It routes their calls, except those that it answers itself: the calls for the se
 and some calls for a vacant shard (SV-17).
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -25,7 +24,7 @@ from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption.policy import has_marker, marker_groups
 from fusee.engine.reports.page_types import ItemPage
-from fusee.engine.runs.run_table import ENCRYPTION_MARKER
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER, RunTable
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.connection_checks import ConnectionChecks
@@ -36,20 +35,20 @@ from fusee.server.hangs import RecentHangs
 from fusee.server.hidden_runs import ServerHiddenRuns
 from fusee.server.holds import HeldRuns
 from fusee.server.keys import KeyInUse
-from fusee.server.leases import LeaseTable
+from fusee.server.leases import LeaseTable, LeaseTiming
 from fusee.server.outages import Outages
 from fusee.server.permits import PermitService
 from fusee.server.queues import QueueService
 from fusee.server.remote_code import announce_code
 from fusee.server.routing import CallRouter
-from fusee.server.session import SessionError
+from fusee.server.session import Fleet, PendingCall, Session, SessionError
 from fusee.server.shared_log import SharedLog
 from fusee.server.slow_workers import SlowWorkers
 from fusee.server.stored_calls import StoredCalls
 from fusee.values.failure.encode import encode_failure
 from fusee.wire import worker_messages as messages
 from fusee.wire.body import body_decoder
-from fusee.wire.calls import ErrorReply
+from fusee.wire.calls import CallReply, ErrorReply
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import (
     Answer,
@@ -59,20 +58,12 @@ from fusee.wire.worker_messages import (
     Retry,
     ServerState,
 )
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.projection.recovery import Recovery
+lazy from fusee.runtime.parts import EngineParts
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.runtime.parts import EngineParts
-    from fusee.server.leases import LeaseTiming
-    from fusee.server.session import Fleet, PendingCall, Session
-    from fusee.wire.calls import CallReply
-
-    Confirm = Callable[[Callable[[bool], object]], None]
-    Handlers = dict[type, Callable[[Session, Any], None]]
+type Confirm = Callable[[Callable[[bool], object]], None]
+type Handlers = dict[type, Callable[[Session, Any], None]]
 
 LOGGER = logger("fusee.server")
 _LISTED_RUN_BYTES = 50

@@ -4,19 +4,12 @@ While all workers have the same code, this sends nothing. With fleets, the versi
 own fleet count, and each worker also learns which fleet that is (FL-1).
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import FLEET_WORKFLOWS_MAX
-from fusee.wire.worker_messages import Homes, RemoteCode
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.server.fleets import FleetTable
-    from fusee.wire.worker_messages import Code
+from fusee.wire.worker_messages import Code, Homes, RemoteCode
+lazy from fusee.server.fleets import FleetTable
 
 _VERSION_BYTES = 50
 """The estimated size of one version in the message."""

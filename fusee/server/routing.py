@@ -5,9 +5,7 @@ origin gets `Retry`, because only the origin knows how to make the second attemp
 With fleets, `IdPins` chooses among the owners of a shard.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 import msgspec
 from msgspec.structs import replace
@@ -26,7 +24,7 @@ from fusee.base.limits import (
 )
 from fusee.server.lookups import size_of, state_for_call
 from fusee.server.pins import IdPins
-from fusee.server.session import PendingCall, SessionError
+from fusee.server.session import Fleet, PendingCall, Session, SessionError
 from fusee.values.failure.encode import encode_failure
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply, ErrorReply
@@ -35,21 +33,17 @@ from fusee.wire.worker_messages import (
     NO_WORKER,
     AdminCall,
     Answer,
+    Call,
+    Code,
     EndReason,
     Forget,
     Retry,
     RoutedCall,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.server.leases import LeaseTable
-    from fusee.server.session import Fleet, Session
-    from fusee.server.shared_log import SharedLog
-    from fusee.wire.worker_messages import Call, Code
+lazy from fusee.base.clock import Clock
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.server.leases import LeaseTable
+lazy from fusee.server.shared_log import SharedLog
 
 QUEUED_NS_MAX = 2_000_000_000
 """A call waits this long for an owner. Then its origin decides whether to go on waiting."""

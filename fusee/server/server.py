@@ -1,12 +1,11 @@
 """`Server`: open a data directory for workers, alone or as one member of a group."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self, cast
+from types import TracebackType
+from typing import Any, Self, cast
 
 from msgspec import UNSET, UnsetType
 
@@ -19,8 +18,15 @@ from fusee.embed.engine import Engine, backend_opener
 from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.environment import Environment
 from fusee.io.net.tls import Tls, TlsFiles
-from fusee.runtime.backends.standalone import OpenProgress
-from fusee.runtime.config import MEMORY, check_config, tls_files_of
+from fusee.runtime.backends.standalone import OpenProgress, StandaloneBackend
+from fusee.runtime.config import (
+    MEMORY,
+    EngineConfig,
+    ServerConfig,
+    StrPath,
+    check_config,
+    tls_files_of,
+)
 from fusee.runtime.service import Service
 from fusee.runtime.shared_settings import settings_of_server
 from fusee.sdk.registry import Registry
@@ -28,18 +34,12 @@ from fusee.server.backend import ServerBackend
 from fusee.server.leases import LeaseTiming
 from fusee.server.listener import WorkerListener
 from fusee.wire.worker_messages import SERVER_SOCKET_FILE
-
-if TYPE_CHECKING:
-    from types import TracebackType
-
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
-    from fusee.runtime.backends.replicated import ReplicatedBackend
-    from fusee.runtime.backends.standalone import StandaloneBackend
-    from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import EngineConfig, ServerConfig, StrPath
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.server.coordinator import Coordinator
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.runtime.backends.replicated import ReplicatedBackend
+lazy from fusee.runtime.cluster import Cluster
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.server.coordinator import Coordinator
 
 LOGGER = logger("fusee.server")
 

@@ -1,19 +1,13 @@
 """What a server remembers of the builds that have served each fleet last (DC-12, FL-10)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Mapping, Sequence
+from typing import Protocol
 
 from fusee.engine.served_builds import merge_served, record_served, served_builds, unreadable_inputs
-from fusee.replay.deploy_files import Served
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.engine.core import Core
-    from fusee.replay.deploy_files import DeployFiles
-    from fusee.server.fleets import FleetTable
-    from fusee.server.session import Fleet
+from fusee.replay.deploy_files import DeployFiles, Served
+lazy from fusee.engine.core import Core
+lazy from fusee.server.fleets import FleetTable
+lazy from fusee.server.session import Fleet
 
 
 class ServingBuilds(Protocol):

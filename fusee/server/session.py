@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from fusee.base.deploy_verdict import DeployVerdict, rank_of
 from fusee.base.limits import SESSION_BACKLOG_BYTES, SHARD_COUNT
 from fusee.record.kinds import RETENTION_S
 from fusee.server.handshake import decode_hello
 from fusee.wire.packets import encode_packets, server_decoder
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from fusee.wire.worker_messages import (
-        Answer,
-        Blocked,
-        Code,
-        EndReason,
-        Retry,
-        SessionEnd,
-        ToServer,
-        ToWorker,
-    )
+lazy from fusee.wire.worker_messages import (
+    Answer,
+    Blocked,
+    Code,
+    EndReason,
+    Retry,
+    SessionEnd,
+    ToServer,
+    ToWorker,
+)
 
 
 class Transport(Protocol):

@@ -7,8 +7,6 @@ A start in a queue also waits for the earlier starts of its lane. Memory has onl
 size, the workflow and the lane of each waiting call. The log has the rest (SQ-1 to SQ-8).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from dataclasses import dataclass, field
@@ -16,13 +14,18 @@ from functools import partial
 from heapq import heappop, heappush
 from itertools import islice, takewhile
 from sys import intern
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
 from fusee.api.encryption import KEY_NEEDED
-from fusee.api.requests import ExecuteStoredRequest, StoredOutcome
+from fusee.api.requests import (
+    ChangeStoredCallRequest,
+    ExecuteStoredRequest,
+    ListStoredCallsRequest,
+    StoreCallRequest,
+    StoredOutcome,
+)
 from fusee.base.checksum import shard_of
 from fusee.base.durations import instant
 from fusee.base.errors import KeyMissing, Overloaded, RunStoreDamaged
@@ -40,21 +43,15 @@ from fusee.engine.runs.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.engine.stored_calls import StoredCallInfo, find_call, hidden_id_of, read_calls
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import CallStored
-from fusee.server.routing import reply_of
-from fusee.server.session import PendingCall, printable
+from fusee.server.routing import CallRouter, reply_of
+from fusee.server.session import Fleet, PendingCall, printable
 from fusee.server.stored_lanes import StoredLanes
-from fusee.wire.worker_messages import Retry
-
-if TYPE_CHECKING:
-    from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest, StoreCallRequest
-    from fusee.base.ids import Ticket
-    from fusee.runtime.parts import EngineParts
-    from fusee.server.keys import KeyInUse
-    from fusee.server.leases import LeaseTable
-    from fusee.server.routing import CallRouter
-    from fusee.server.session import Fleet
-    from fusee.server.shared_log import SharedLog
-    from fusee.wire.worker_messages import Answer
+from fusee.wire.worker_messages import Answer, Retry
+lazy from fusee.base.ids import Ticket
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.server.keys import KeyInUse
+lazy from fusee.server.leases import LeaseTable
+lazy from fusee.server.shared_log import SharedLog
 
 LOGGER = logger("fusee.server")
 WAITING_MAX, WAITING_BYTES_MAX = 100_000, 1024 * MIB

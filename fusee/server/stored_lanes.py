@@ -1,7 +1,5 @@
 """The order of the stored starts that will join the same lane of a queue (SQ-7)."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 

@@ -4,28 +4,21 @@ A straggler is a step function that still runs on a worker which has released it
 about it is recorded: its worker declares it again in each session, as it does its permits.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
-from fusee.server.session import SessionError
+from fusee.server.session import Session, SessionError
 from fusee.wire.worker_messages import (
     STRAGGLERS_MAX,
     EndReason,
     StopStragglers,
+    Straggler,
     Stragglers,
     StragglersEnded,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.server.session import Session
-    from fusee.wire.worker_messages import Straggler
 
 
 @dataclass(slots=True)

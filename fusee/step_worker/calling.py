@@ -1,27 +1,21 @@
 """Call the function of an attempt on a step worker, and turn its end into an outcome."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading
+from collections.abc import Awaitable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from fusee.api.plain_values import read_or_untag
 from fusee.base.errors import PayloadError, StepCancelled
 from fusee.sdk.current import CURRENT
-from fusee.step_worker.job import raised, returned, unrecorded
+from fusee.step_worker.job import Job, raised, returned, unrecorded
 from fusee.values.codec.js_tags import for_python
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable
-
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.step import StepSpec
-    from fusee.step_worker.job import Job
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.step import StepSpec
 
 
 def enter(job: Job, *, is_traced: bool) -> None:

@@ -1,16 +1,16 @@
 """A step worker's requests to the HTTP API, over connections that stay open."""
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from ssl import SSLEOFError
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
+lazy from pathlib import Path
 
 import msgspec
 from msgspec import Raw
@@ -21,10 +21,6 @@ from fusee.base.language import worded
 from fusee.base.logging import logger
 from fusee.io.host.user_token import read_token
 from fusee.io.net.local_users import is_own_listener
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
 
 LOGGER = logger("fusee.work")
 PAUSE_S_MIN, PAUSE_S_MAX = 0.05, 1.0

@@ -19,20 +19,16 @@ further `kill_after_s`. Without `--kill-after`, they count only once they outnum
 worker's threads.
 """
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Container, Iterable
 from dataclasses import dataclass
 from traceback import walk_stack
-from typing import TYPE_CHECKING, Any, Protocol
+from types import FrameType
+from typing import Any, Protocol
 
 from fusee.base.language import worded
 from fusee.base.logging import logger
 from fusee.io.host.frames import frame_of
 from fusee.sdk.source import application_site
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Container, Iterable
-    from types import FrameType
 
 LOGGER = logger("fusee.work")
 KILL_AFTER_S = 60.0

@@ -1,10 +1,10 @@
 """Send the items that one function writes on a step worker, one request at a time (SW-5)."""
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, cast
+lazy import asyncio
 
 import msgspec
 from msgspec import Raw
@@ -13,12 +13,7 @@ from fusee.api.step_documents import StepItem, StepWrite
 from fusee.base.errors import EncodeError
 from fusee.base.limits import WEB_NESTING_MAX
 from fusee.executor.item_buffer import ItemBuffer
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Awaitable, Callable, Coroutine
-
-    from fusee.io.host.wakeup import Wake
+lazy from fusee.io.host.wakeup import Wake
 
 NESTING_MAX = WEB_NESTING_MAX - 3
 """A value lies three levels deep in the body of a write."""

@@ -1,12 +1,11 @@
 """One attempt on a step worker, and the document that says how it has ended."""
 
-from __future__ import annotations
-
 import inspect
 import time
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 import msgspec
 from msgspec import Raw
@@ -15,6 +14,7 @@ from msgspec.structs import replace
 from fusee.api.step_documents import (
     ABSENT,
     NULL,
+    Kind,
     StepCall,
     StepFailure,
     StepResult,
@@ -27,23 +27,15 @@ from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import mark_unstorable
-from fusee.record.encryption.cipher import key_id_of
-from fusee.sdk.current import decode_details, encode_details
-from fusee.step_worker.items import check_nesting
+from fusee.record.encryption.cipher import Cipher, key_id_of
+from fusee.sdk.current import CancelReason, decode_details, encode_details
+from fusee.step_worker.items import Items, check_nesting
 from fusee.values.codec.payload import too_large
 from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.encode import encode_failure
+lazy from fusee.executor.item_buffer import ItemBuffer
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
-
-    from fusee.api.step_documents import Kind
-    from fusee.executor.item_buffer import ItemBuffer
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.sdk.current import CancelReason
-    from fusee.step_worker.items import Items
-
-    _Encrypt = Callable[[Kind, str, bytes], bytes]
+type _Encrypt = Callable[[Kind, str, bytes], bytes]
 
 ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
 """The base64 of a larger result does not fit into a request."""

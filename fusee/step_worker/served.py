@@ -12,13 +12,14 @@ All of them run on the application's loop. docs/internals/remote-steps.md has th
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from fusee.api.requests import FOR_POOLS, PollStepsRequest
-from fusee.api.step_documents import GIVEN_BACK, StepCall
+from fusee.api.requests import FOR_POOLS, Caller, PollStepsRequest
+from fusee.api.step_documents import GIVEN_BACK, Kind, StepCall
 from fusee.base.errors import EngineStopped, FuseeError, PayloadError, StepCancelled
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import logger
@@ -27,20 +28,13 @@ from fusee.step_worker.hung import WARN_AFTER_S, report_running
 from fusee.step_worker.items import TaskItemSender
 from fusee.step_worker.job import outcome_of, with_items
 from fusee.step_worker.served_functions import Interrupted, ServedFunctions, ServedJob
-from fusee.wire.calls import StepPoll, StepReport
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from fusee.api.requests import Caller
-    from fusee.api.step_documents import Kind
-    from fusee.executor.lag_admission import MeasureLag
-    from fusee.executor.process_pool import ProcessSettings
-    from fusee.io.host.environment import Environment
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.step_worker.serving import Serving
-    from fusee.wire.calls import StepPollReply
+from fusee.wire.calls import StepPoll, StepPollReply, StepReport
+lazy from fusee.executor.lag_admission import MeasureLag
+lazy from fusee.executor.process_pool import ProcessSettings
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.step_worker.serving import Serving
 
 LOGGER = logger("fusee.work")
 RETRY_S = 0.25

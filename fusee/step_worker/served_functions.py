@@ -1,19 +1,18 @@
 """Run the functions of served steps: in tasks, in threads, in step processes or in a program."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
+from collections.abc import Awaitable, Callable
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.api.run_options import encode_headers
 from fusee.api.step_documents import GIVEN_BACK, payload_in
 from fusee.base.exits import ends_process
-from fusee.executor.lag_admission import LagAdmission
-from fusee.executor.process_pool import ProcessPool
+from fusee.executor.lag_admission import LagAdmission, MeasureLag
+from fusee.executor.process_pool import ProcessPool, ProcessSettings
 from fusee.io.host.wakeup import wake_loop
 from fusee.sdk.step import StepSpec
 from fusee.step_worker.calling import (
@@ -26,15 +25,9 @@ from fusee.step_worker.calling import (
 from fusee.step_worker.job import Job, raised
 from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.executor.lag_admission import MeasureLag
-    from fusee.executor.process_pool import ProcessSettings
-    from fusee.io.host.environment import Environment
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.step_worker.serving import Serving
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.step_worker.serving import Serving
 
 
 class ServedJob(Job):

@@ -1,20 +1,15 @@
 """What one call of `Engine.serve` asks for."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from fusee.base.limits import SERVED_SLOTS_MAX
 from fusee.base.names import check_name
 from fusee.sdk.step import StepSpec, check_remote, spec_of
+lazy from fusee.step_worker.job import Job
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-
-    from fusee.step_worker.job import Job
-
-    RunForeign = Callable[[Job], Awaitable[bytes]]
-    """Runs an attempt in the program of a host, and returns the outcome."""
+type RunForeign = Callable[[Job], Awaitable[bytes]]
+"""Runs an attempt in the program of a host, and returns the outcome."""
 
 
 class Serving(NamedTuple):

@@ -8,21 +8,17 @@ One function can harm the others in three ways, and `SharedLoop` handles each (R
     leaves `to_thread` calls behind     names those calls, and gives later functions other threads
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 from weakref import WeakKeyDictionary, ref
 
 from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -12,18 +12,17 @@ Async functions share one event loop, in a further thread. docs/contribute/step-
 messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
 import threading
 import time
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from contextlib import contextmanager, suppress
 from contextvars import Context
 from functools import partial
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from fusee.api.step_documents import GIVEN_BACK, StepCall
 from fusee.base.errors import (
@@ -36,21 +35,15 @@ from fusee.base.errors import (
 from fusee.base.logging import logger
 from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.step_worker.calling import await_function, call_function, enter, outcome_with
-from fusee.step_worker.connection import PAUSE_S_MIN, Connection
-from fusee.step_worker.hung import HungFunctions
+from fusee.step_worker.connection import PAUSE_S_MIN, Answer, Connection, GivenAttempt, StepApi
+from fusee.step_worker.hung import HungFunctions, Watched
 from fusee.step_worker.items import ItemSender
 from fusee.step_worker.job import Job, outcome_of, unrecorded, with_items
 from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Generator, Iterable
-
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.sdk.step import StepSpec
-    from fusee.step_worker.connection import Answer, GivenAttempt, StepApi
-    from fusee.step_worker.hung import Watched
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.sdk.step import StepSpec
 
 LOGGER = logger("fusee.work")
 DECLINED_S = 10.0

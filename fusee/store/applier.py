@@ -10,13 +10,11 @@ the log still has its batches. Retries stop only if the store is damaged or its 
 Call all methods on the engine's thread.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 import msgspec
 
@@ -30,23 +28,17 @@ from fusee.base.limits import (
     STORE_TRANSACTION_BYTES,
 )
 from fusee.base.logging import logger
-from fusee.engine.projection.fold import no_pause
+from fusee.engine.projection.fold import StoreState, no_pause
 from fusee.io.host.pacer import NoPacer, Pacer
-from fusee.log.batch import BatchKind
+from fusee.log.batch import Batch, BatchKind
 from fusee.store.failures import classify_write_error, error_for_waiters, is_flush_failure
 from fusee.store.location import DatabaseLocation, FileLocation
 from fusee.store.write_back import WriteBack
-
-if TYPE_CHECKING:
-    import asyncio
-
-    from fusee.base.clock import Clock
-    from fusee.engine.projection.fold import StoreState
-    from fusee.io.host.environment import BackgroundJob
-    from fusee.io.host.wakeup import Wake
-    from fusee.log.batch import Batch
-    from fusee.store.database import Database
-    from fusee.store.reader import Reader
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.environment import BackgroundJob
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.store.database import Database
+lazy from fusee.store.reader import Reader
 
 LOGGER = logger("fusee")
 PACE_S = 0.25

@@ -1,20 +1,14 @@
 """Bring a run store up to the end of its log, without an engine."""
 
-from __future__ import annotations
-
 import sqlite3
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.limits import STORE_TRANSACTION_BYTES
 from fusee.store.validation import doubt
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId
-    from fusee.store.database import Database
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.store.database import Database
 
 
 def apply_missing_batches(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None:

@@ -10,12 +10,10 @@ directory. That may be small, in memory or read-only, and must not get users' da
 The file keeps its name, so other connections go on reading.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import threading
+from collections.abc import Callable, Generator
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.store_usage import StoreUsage
@@ -23,11 +21,7 @@ from fusee.io.disk.mounts import free_bytes
 from fusee.io.disk.write_methods import sync_file
 from fusee.store.failures import classify_write_error, is_damage
 from fusee.store.schema import USED_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
-    from fusee.store.location import FileLocation
+lazy from fusee.store.location import FileLocation
 
 PAGES_AT_ONCE = 4096
 """How many pages are written between two checks for an interruption."""

@@ -4,11 +4,9 @@ A chunk has no flag. It is compressed if it is shorter than the part of the jour
 Each store chooses for itself, since checksums and exports cover the original bytes (RS-41).
 """
 
-from __future__ import annotations
-
 import zlib
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -18,11 +16,7 @@ from fusee.base.limits import KIB
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started
 from fusee.store.deflate import deflate
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
+lazy from fusee.engine.projection.fold import Change, RunRow
 
 CHUNK_BYTES_MIN = 4 * KIB
 """For a smaller chunk, zlib's fixed cost outweighs the gain."""

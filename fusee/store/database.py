@@ -6,19 +6,28 @@ the store's state, so the rows and the state change atomically (RS-3).
 Use a `Database` from one thread at a time.
 """
 
-from __future__ import annotations
-
 import sqlite3
+from collections.abc import Iterable, Sequence
 from itertools import groupby, islice
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, paced, with_content
+from fusee.engine.projection.fold import (
+    Change,
+    Fold,
+    RunKey,
+    RunRow,
+    StoreState,
+    checksum_of,
+    digest_of,
+    no_pause,
+    paced,
+    with_content,
+)
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, Expired, forget
-from fusee.log.batch import BatchKind
+from fusee.log.batch import Batch, BatchKind
 from fusee.store.compression import ChunkCompressor
 from fusee.store.derived import DERIVED, NO_OP, note_applied
 from fusee.store.failures import is_flush_failure
@@ -33,12 +42,7 @@ from fusee.store.rows import (
 )
 from fusee.store.schema import HAS_ITEMS
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.engine.projection.fold import Change, RunKey, RunRow, StoreState
-    from fusee.log.batch import Batch
+lazy from fusee.store.items import delete_items, write_items
 
 HOT_RUNS_MAX = 10_000
 """The most rows of awake runs that are cached between transactions, about 5 MiB."""
@@ -164,8 +168,6 @@ class Database:
         self.changed_rows += len(changes)
         state = fold.state
         if items := fold.items(rows):
-            from fusee.store.items import write_items  # A late import (LI-1).
-
             state = with_content(state, write_items(self.connection, items, self.pause))
             self.changed_rows += len(items)
         keys = ((row.id, row.ordinal) for row, _ in fold.deleted)
@@ -199,8 +201,6 @@ class Database:
         for table in DERIVED:
             table.delete(self.connection, stored)
         if self.connection.execute(HAS_ITEMS).fetchall():
-            from fusee.store.items import delete_items  # A late import (LI-1).
-
             state = with_content(state, delete_items(self.connection, [row.number for row in rows]))
         delete_runs(self.connection, rows)
         for table in DERIVED:

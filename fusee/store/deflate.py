@@ -5,15 +5,10 @@ store that called it for each run could write only 200 runs a second. So this mo
 C library through `ctypes.PyDLL`, which keeps the GIL. `zlib.decompress` reads the result.
 """
 
-from __future__ import annotations
-
 import zlib
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _LIBRARIES = (getattr(zlib, "__file__", None), "libz.so.1", "libz.dylib")
 """Where to look: in what Python's own module is linked with, and then in the system's library."""

@@ -8,18 +8,14 @@ to which batch they were maintained. If either is not the store's, they are rebu
 from __future__ import annotations
 
 import sqlite3
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
 from zlib import crc32
 
 import msgspec
 
 from fusee.store import queued_runs, rollups, run_builds, summaries
 from fusee.store.sqlite_version import STRICT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
+lazy from fusee.engine.projection.fold import Change, RunRow
 
 
 class DerivedTable(msgspec.Struct, frozen=True):

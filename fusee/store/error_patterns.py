@@ -6,8 +6,6 @@ The scrubber compares stored patterns with new ones, so no rule may depend on th
 a Python version. After a change of these rules, raise `derived.REVISION`.
 """
 
-from __future__ import annotations
-
 import re
 
 from fusee.base.patterns import lazy_pattern

@@ -1,7 +1,5 @@
 """Classify SQLite errors as damage, a failing disk or a full disk."""
 
-from __future__ import annotations
-
 import sqlite3
 
 from fusee.base.errors import EngineError, Overloaded, RunStoreDamaged, StorageFull

@@ -4,18 +4,13 @@ SQLite tracks its process's file locks in memory. A child inherits that memory, 
 It also inherits the mutexes that other threads held, but not those threads.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import suppress
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
+lazy from pathlib import Path
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.host import fork
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 STATIC_MUTEXES = {"MAIN": 2, "MEM": 3, "OPEN": 4, "PRNG": 5, "PMEM": 7, "VFS1": 11}
 """The mutexes that a child releases, as sqlite3.h numbers them.

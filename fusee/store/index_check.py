@@ -4,18 +4,12 @@ Checksums cover rows only. A run that is missing from the index of due times wou
 SQLite's `integrity_check` finds that too, but only for a whole table at once.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+lazy import sqlite3
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.store.search.attribute_index import bound_rows
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Sequence
-
-    from fusee.engine.projection.fold import RunRow
+lazy from fusee.engine.projection.fold import RunRow
 
 _OF_ID = "id = run.id AND ordinal = run.ordinal AND request = run.request"
 INDEXES = {

@@ -5,26 +5,20 @@ store's content. The pieces that hold the groups depend on transaction boundarie
 each has a checksum of its own (IT-5).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Any
 from zlib import crc32
+lazy import sqlite3
 
 import msgspec
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
-from fusee.engine.projection.fold import checksum_of, digest_of, no_pause, paced
+from fusee.engine.projection.fold import RunKey, checksum_of, digest_of, no_pause, paced
 from fusee.record.group import decode_records, encode_journal, split_journal
 from fusee.record.items import StreamTotals, count_entries
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Collection, Iterator, Sequence
-
-    from fusee.engine.projection.fold import RunKey
 
 PIECE_GROUPS = 32
 PIECE_BYTES = 8 * KIB

@@ -13,14 +13,20 @@ The connection settings, and their reasons:
   file's pages would count as process memory. Each connection has an 8 MiB cache instead.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import sys
-from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
+from collections.abc import Callable, Generator, Iterator
+from contextlib import (
+    AbstractContextManager,
+    ExitStack,
+    closing,
+    contextmanager,
+    nullcontext,
+    suppress,
+)
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, Protocol
+from typing import BinaryIO, Protocol
 from urllib.parse import quote
 
 from fusee.io.disk.directory import sync_directory
@@ -31,10 +37,6 @@ from fusee.io.host.pacer import PIECE_BYTES
 from fusee.store import fork_guard
 from fusee.store.failures import WriteBackFailed
 from fusee.store.sqlite_version import check_version
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator
-    from contextlib import AbstractContextManager
 
 if sys.platform != "win32":
     import fcntl

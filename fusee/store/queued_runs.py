@@ -4,29 +4,22 @@ A row is the last `Queued` record of an open run. The engine checks each waiting
 journal before it admits it.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Any, cast
+lazy import sqlite3
 
 import msgspec
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import PRIORITY_MAX
-from fusee.engine.projection.fold import paced
+from fusee.engine.projection.fold import Change, RunRow, paced
 from fusee.engine.runs.run_table import QUEUES_ID
 from fusee.record.group import QUEUED_HEAD, has_head, join_journal, last_queued, split_journal
-from fusee.record.kinds import QueueStage
+from fusee.record.kinds import Queued, QueueStage
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded, journals_of
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 from fusee.store.sqlite_version import STRICT
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Collection, Iterable, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
-    from fusee.record.kinds import Queued
 
 NAMES = "queued_runs", "queue_sizes"
 SCHEMA = (

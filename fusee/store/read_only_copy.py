@@ -9,26 +9,20 @@ the WAL, which takes precedence, provided that the WAL was not restarted. The WA
 compared before and after the copy to check that.
 """
 
-from __future__ import annotations
-
 import errno
 import shutil
 import tempfile
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import sqlite3
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import MIB
 from fusee.store.location import FileLocation, file_of
 from fusee.store.validation import FOUND_DAMAGED, StoreRejected, open_database
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Iterator
-
-    from fusee.log.superblock import Superblock
-    from fusee.store.database import Database
+lazy from fusee.log.superblock import Superblock
+lazy from fusee.store.database import Database
 
 TRIES_MAX = 5
 """The most attempts to copy. Without readers, the WAL restarts every 16 MiB of writes."""

@@ -5,16 +5,15 @@ reader has its own connection, so a look-up never waits for a transaction. Resul
 `applied_op`, but never older. Every row's checksum is verified (RS-7).
 """
 
-from __future__ import annotations
-
 import sqlite3
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from collections.abc import Callable, Container, Sequence
+from typing import Any, ParamSpec, TypeVar
 
 import msgspec
 
 from fusee.base.checksum import hash_of_id
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.projection.fold import LONG_TAG, SHORT_TAG_SHIFT, request_tag
+from fusee.engine.projection.fold import LONG_TAG, SHORT_TAG_SHIFT, RunRow, StoreState, request_tag
 from fusee.engine.projection.retention import RememberingRow, requests_of, shared_form
 from fusee.engine.runs.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
@@ -34,15 +33,10 @@ from fusee.store.rows import (
     read_runs,
 )
 from fusee.store.schema import HAS_ITEMS, USED_BYTES
+lazy from fusee.store.items import ItemReader
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Sequence
-
-    from fusee.engine.projection.fold import RunRow, StoreState
-    from fusee.store.items import ItemReader
-
-    Prefetched = dict[tuple[str, int], tuple[RunRow, StoredRun]]
-    """By ID and ordinal, a run with the row that it had when it was read."""
+type Prefetched = dict[tuple[str, int], tuple[RunRow, StoredRun]]
+"""By ID and ordinal, a run with the row that it had when it was read."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -196,8 +190,6 @@ class Reader:
     def items(self) -> ItemReader | None:
         """Reads the items of streams. None until the store has one."""
         if self._items is None and self._ask(HAS_ITEMS, ()) is not None:
-            from fusee.store.items import ItemReader  # A late import (LI-1).
-
             self._items = ItemReader(self._connection, self._read)
         return self._items
 

@@ -5,12 +5,11 @@ time. This check reads one snapshot instead. It reduces each table to the sum of
 multiplied by the hash of its key, so its memory does not grow with the store.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections import Counter
+from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -20,15 +19,10 @@ from fusee.engine.projection.fold import paced
 from fusee.engine.reports.page_types import PERIODS
 from fusee.store import rollups
 from fusee.store.failures import is_damage
-from fusee.store.location import Connection
+from fusee.store.location import Connection, DatabaseLocation
 from fusee.store.rows import decoded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from fusee.io.host.environment import BackgroundJob
-    from fusee.store.database import Database
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.io.host.environment import BackgroundJob
+lazy from fusee.store.database import Database
 
 LOGGER = logger("fusee")
 ROWS = 1000

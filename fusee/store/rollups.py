@@ -5,28 +5,21 @@ transaction, because a trigger would run for every row. `state_counts` and `prob
 `summaries` through triggers, which do nothing for a run that is active or waiting.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.projection.fold import no_pause
+from fusee.engine.projection.fold import Change, RunRow, no_pause
 from fusee.engine.reports.page_types import DURATION_BOUNDS_US, PERIODS
 from fusee.record.kinds import Status
 from fusee.store.failures import is_damage
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded
 from fusee.store.sqlite_version import STRICT_WITHOUT_ROWID
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
 
 STARTED = 0
 """The `status` under which the rollups count starts."""

@@ -8,16 +8,11 @@ therefore come in a few sizes only. The rows are padded to the next size, and a 
 padding.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+lazy import sqlite3
 
 from fusee.engine.projection.fold import no_pause
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Sequence
 
 Value = int | str | bytes | bytearray
 

@@ -4,13 +4,11 @@ Writes go through `RowPacker`. Reads return one JSON text, because each row that
 costs as much as a statement.
 """
 
-from __future__ import annotations
-
 import sqlite3
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING
 from zlib import crc32
 
 import msgspec
@@ -21,6 +19,8 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.projection.fold import (
     KEEPS_ITEMS,
+    Change,
+    RunKey,
     RunRow,
     checksum_of,
     digest_of,
@@ -32,11 +32,6 @@ from fusee.store.compression import ChunkCompressor, join_chunks
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-
-    from fusee.engine.projection.fold import Change, RunKey
 
 _COLUMNS = (*RunRow.__struct_fields__, "checksum", "head")
 _GROWS = (

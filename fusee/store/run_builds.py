@@ -4,19 +4,18 @@ A run whose build is unknown has no row. The table has no index, because a scan 
 fast enough for a search, and an index would double the bytes that each run adds to the store.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from operator import attrgetter
-from typing import TYPE_CHECKING
+lazy import sqlite3
 
 import msgspec
 from msgspec.structs import astuple
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.projection.fold import no_pause, paced
+from fusee.engine.projection.fold import Change, RunRow, no_pause, paced
 from fusee.record.group import join_journal, split_journal
 from fusee.record.kinds import BuildChanged
 from fusee.store.compression import level_of
@@ -24,12 +23,6 @@ from fusee.store.rows import decoded, journals_of
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 from fusee.store.sqlite_version import STRICT
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Mapping, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
 
 NAMES = ("run_builds",)
 SCHEMA = (f"CREATE TABLE run_builds (number INTEGER PRIMARY KEY, build TEXT NOT NULL) {STRICT}",)

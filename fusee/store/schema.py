@@ -11,8 +11,6 @@ The twin indexes detect damage. A missing row has no checksum, so two indexes mu
 is missing (RS-23).
 """
 
-from __future__ import annotations
-
 from fusee.store.search.attribute_index import ATTRIBUTES
 from fusee.store.sqlite_version import STRICT
 

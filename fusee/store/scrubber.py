@@ -5,26 +5,21 @@ after a pass ends, it starts the next. An idle engine does not scrub, but its lo
 either, so the data for a repair stays available.
 """
 
-from __future__ import annotations
-
 import sqlite3
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import Final
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
-from fusee.engine.projection.fold import paced
+from fusee.engine.projection.fold import RunRow, paced
 from fusee.store.failures import is_damage
 from fusee.store.index_check import check_attributes, check_indexed
 from fusee.store.rows import PAGE, journals_of, read_all_gone
 from fusee.store.schema import HAS_ITEMS
 from fusee.store.summaries import check_summaries
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.engine.projection.fold import RunRow
+lazy from fusee.base.clock import Clock
+lazy from fusee.store.items import check_items, read_rows
 
 LOGGER = logger("fusee")
 STEP_S: Final = 1.0
@@ -82,8 +77,6 @@ class StoreScrubber:
 
     def _check_items(self, number: int) -> int:
         """Check the items of a run, and return their size."""
-        from fusee.store.items import check_items, read_rows  # A late import (LI-1).
-
         row = read_rows(self._connection, [number]).get(number)
         if row is None:
             return 0

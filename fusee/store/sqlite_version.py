@@ -4,8 +4,6 @@ Python uses the system's SQLite on most Linux distributions, and RHEL 9 and Debi
 CI runs the store's tests on that version, so a statement that needs a newer one fails there.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import sys
 

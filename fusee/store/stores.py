@@ -4,22 +4,15 @@ The superblock names the active database (`file_of`). A second one may exist nex
 being built from another replica's checkpoint, or the one that it has just replaced.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable
+from typing import Protocol
+lazy import sqlite3
+lazy from pathlib import Path
 
 from fusee.io.disk.mounts import free_bytes
-from fusee.store.checkpoint.chunks import ChunkFiles
-from fusee.store.location import FileLocation, file_of
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.store.checkpoint.chunks import Chunks
-    from fusee.store.location import DatabaseLocation
+from fusee.store.checkpoint.chunks import ChunkFiles, Chunks
+from fusee.store.location import DatabaseLocation, FileLocation, file_of
 
 _STORE = re.compile(r"runs(-\d+)?\.db")
 

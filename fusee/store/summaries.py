@@ -5,16 +5,14 @@ active, and one that has only been started, or is parked without another reason,
 of an open run holds its whole `Summary`, so that only its new turns must be decoded (RS-33).
 """
 
-from __future__ import annotations
-
 import sqlite3
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 from msgspec.structs import astuple, replace
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.projection.fold import checksum_of, digest_of, paced
+from fusee.engine.projection.fold import Change, RunRow, checksum_of, digest_of, paced
 from fusee.engine.projection.summary import OpenState, Summary, only_calls_steps
 from fusee.record.group import ONE_RECORD, join_journal, split_journal
 from fusee.record.kinds import Status
@@ -24,11 +22,6 @@ from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded, journals_of
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 from fusee.store.sqlite_version import STRICT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
 
 _PARTIAL_INDEXES = {
     "attempt": "attempt != 0",

@@ -8,10 +8,7 @@ The last condition can be checked only after the log has been read. The caller t
 and if that returns a reason, opens the database again with it.
 """
 
-from __future__ import annotations
-
 import sqlite3
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -22,7 +19,7 @@ from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
 from fusee.migration.run_store import add_columns, add_tables
 from fusee.store import derived
 from fusee.store.database import Database
-from fusee.store.location import MemoryLocation
+from fusee.store.location import DatabaseLocation, MemoryLocation
 from fusee.store.schema import (
     APPLICATION_ID,
     GONE_END,
@@ -32,9 +29,6 @@ from fusee.store.schema import (
     TABLES,
 )
 from fusee.store.sqlite_version import check_schema_error
-
-if TYPE_CHECKING:
-    from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee")
 FOUND_DAMAGED = "it was found damaged"

@@ -13,26 +13,19 @@ SQLite does not flush the main file while a reader keeps it from copying the WAL
 5. SQLite copies the last transaction, and flushes the main file.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from array import array
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from struct import Struct
-from typing import TYPE_CHECKING
 
-from fusee.store.location import PAGE_BYTES
+from fusee.store.location import PAGE_BYTES, FileLocation
+lazy from fusee.log.batch import Batch
+lazy from fusee.store.database import Database
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.store.database import Database
-    from fusee.store.location import FileLocation
-
-    Pace = Callable[[Callable[[], None]], bool]
-    """Calls a flush at a good time, or returns False to leave the rest to SQLite."""
+type Pace = Callable[[Callable[[], None]], bool]
+"""Calls a flush at a good time, or returns False to leave the rest to SQLite."""
 
 _WAL_HEADER = Struct(">16x8s8x")
 """The salt, which changes whenever SQLite restarts the WAL."""

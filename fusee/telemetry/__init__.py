@@ -5,19 +5,14 @@ of an HTTP request, and `export` sets up the exporters of the commands. The engi
 module unless there is a provider.
 """
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
+from collections.abc import Awaitable, Callable
+from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from fusee.base.logging import logger
+lazy from fusee.api.requests import Request
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Request
-
-    Send = Callable[[Request[Any]], Awaitable[Any]]
+type Send = Callable[[Request[Any]], Awaitable[Any]]
 
 R = TypeVar("R")
 LOGGER = logger("fusee")

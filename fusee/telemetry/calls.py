@@ -1,23 +1,17 @@
 """Create spans for starts and signals, and pass the caller's trace context on to the run."""
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 from opentelemetry import propagate, trace
 
-from fusee.api.requests import SignalRequest, StartRequest
+from fusee.api.requests import Caller, Request, SignalRequest, StartRequest
 from fusee.base.version import __version__
 from fusee.telemetry.incoming import bounded
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Generator
-
-    from fusee.api.requests import Caller, Request
-    from fusee.telemetry import Send
-    from fusee.wire.calls import StartReply
+lazy from fusee.telemetry import Send
+lazy from fusee.wire.calls import StartReply
 
 R = TypeVar("R")
 

@@ -1,22 +1,18 @@
 """Set up export from the standard `OTEL_*` variables, for the commands that serve."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib.metadata import entry_points
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from opentelemetry.sdk.resources import Resource
 
 from fusee.base.logging import logger
 from fusee.telemetry import has_provider
 from fusee.telemetry.propagators import load_propagators
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
-
-    from opentelemetry.sdk.resources import Resource
 
 LOGGER = logger("fusee")
 SHUTDOWN_S = 2.0

@@ -4,21 +4,15 @@ A process with a provider makes that trace current, so that the span of the call
 A process without one, such as a server whose workers export, passes the W3C headers on to the run.
 """
 
-from __future__ import annotations
-
 import re
 import sys
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Iterable
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 
 from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
 from fusee.base.logging import logger
 
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-    from contextlib import AbstractContextManager
-
-    RawHeaders = Iterable[tuple[bytes, bytes]]
+type RawHeaders = Iterable[tuple[bytes, bytes]]
 
 _TRACEPARENT = re.compile(
     r"(?P<version>(?!ff)[0-9a-f]{2})"

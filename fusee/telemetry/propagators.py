@@ -1,7 +1,5 @@
 """Import OpenTelemetry's `propagate`, which raises if `OTEL_PROPAGATORS` names a missing one."""
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module

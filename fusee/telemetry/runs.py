@@ -5,12 +5,10 @@ Replay appends no records, so it reports nothing, and an attempt whose outcome w
 is never exported.
 """
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from opentelemetry import context, metrics, propagate, trace
 
@@ -18,6 +16,7 @@ from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.record.kinds import (
+    AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
@@ -26,15 +25,10 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.engine.gate import Gate
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.attempt import Attempt
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.engine.gate import Gate
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.attempt import Attempt
 
 LOGGER = logger("fusee")
 _STEP_BUCKETS_S = [0.001 * 4**power for power in range(12)]

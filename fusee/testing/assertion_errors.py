@@ -4,20 +4,15 @@ A stub runs in place of a step, so the workflow could catch its exception. A tas
 awaited does not report its exception. Neither case may let a test pass.
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any, Final, cast
+from collections.abc import Callable, Iterable
+from typing import Any, Final, cast
 
 from fusee.base.exceptions import add_note
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.outcome import Stuck
 from fusee.values.codec.signature import signature_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.testing.cold_process import Call
+lazy from fusee.testing.cold_process import Call
 
 _STEP_ERRORS: Final = (Exception, asyncio.CancelledError, GeneratorExit, SystemExit, PowerLost)
 """The exceptions that a step can end with.

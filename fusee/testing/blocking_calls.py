@@ -7,21 +7,16 @@ wait could therefore cause a deadlock that real threads do not have, so each wai
 A function that the scenario runs with `asyncio.to_thread`, such as a view, may call it too.
 """
 
-from __future__ import annotations
-
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from collections.abc import Awaitable, Callable
 from contextvars import Context
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from fusee.sdk.current import CURRENT
 from fusee.testing.cold_process import ColdRegistry
 from fusee.testing.guard import not_simulated
 from fusee.testing.world.device import PowerLost
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.testing.world.world import World
+lazy from fusee.testing.world.world import World
 
 T = TypeVar("T")
 

@@ -8,11 +8,10 @@ A step calls the engine of its own process, as in production. Its call ends with
 the step makes a new call when it runs again.
 """
 
-from __future__ import annotations
-
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -38,15 +37,11 @@ from fusee.sdk.workflow import Workflow
 from fusee.step_worker.serving import Serving, check_serving, steps_by_name
 from fusee.testing.blocking_calls import SimBridge
 from fusee.testing.cold_process import ColdRegistry, as_current_class
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
-
-    from fusee.embed.engine import Engine
-    from fusee.record.kinds import Closed
-    from fusee.sdk.interceptors import InterceptorChain
-    from fusee.testing.world.world import World
-    from fusee.wire.calls import StartMessage
+lazy from fusee.embed.engine import Engine
+lazy from fusee.record.kinds import Closed
+lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.testing.world.world import World
+lazy from fusee.wire.calls import StartMessage
 
 R = TypeVar("R")
 T = TypeVar("T")

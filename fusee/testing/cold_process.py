@@ -13,14 +13,15 @@ copy. Modules that hold only steps or data are shared. While a process runs, its
 encoded and decoded, as they would be between two real processes.
 """
 
-from __future__ import annotations
-
 import copy
 import sys
+from collections.abc import Callable, Generator, Iterable
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import Context
 from importlib.util import module_from_spec
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, NamedTuple
+from types import ModuleType
+from typing import Any, NamedTuple
 
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -29,14 +30,8 @@ from fusee.testing.world.threads import SimThreads
 from fusee.values.failure.decode import find_class
 from fusee.values.failure.encode import decode_failure, encode_failure
 from fusee.values.failure.recorded import name_of_class
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable
-    from contextvars import Context
-    from types import ModuleType
-
-    from fusee.io.host.thread_pool import OnResult
-    from fusee.sdk.interceptors import Interceptor, InterceptorChain
+lazy from fusee.io.host.thread_pool import OnResult
+lazy from fusee.sdk.interceptors import Interceptor, InterceptorChain
 
 Call = tuple[tuple[Any, ...], dict[str, Any]]
 _MISSING: Any = object()

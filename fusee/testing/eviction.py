@@ -4,16 +4,12 @@ An engine replays a parked run only when it needs the run (RS-8), which may be a
 ended.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.engine.runs.lifecycle import is_loading
 from fusee.engine.runs.run_state import RunState
-
-if TYPE_CHECKING:
-    from fusee.testing.world.process import Process
-    from fusee.testing.world.world import World
+lazy from fusee.testing.world.process import Process
+lazy from fusee.testing.world.world import World
 
 POLL_S: Final = 0.001
 

@@ -1,15 +1,11 @@
 """`Faults`, the user's description of what may go wrong in a simulation."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy from random import Random
 
 from fusee.testing.world.fault_plan import RandomPlan
-
-if TYPE_CHECKING:
-    from random import Random
 
 _SHARE: Final = {
     "before-write": 0.05,

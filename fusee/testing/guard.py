@@ -11,27 +11,22 @@ Only the simulation's own thread is guarded, because test timeouts run in other 
 connect to its test database.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from threading import current_thread, get_ident, main_thread
 from traceback import walk_stack
-from typing import TYPE_CHECKING, Any, NoReturn
+from types import FrameType
+from typing import Any, NoReturn
 
 from fusee.guards import call_sites
 from fusee.io.host import simulated
 from fusee.loop.illegal import user_line
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-    from types import FrameType
-
-    from fusee.guards.reads import Read
+lazy from fusee.guards.reads import Read
 
 _EVENTS = {
     "_thread.start_new_thread": "a thread",

@@ -3,15 +3,11 @@
 pytest loads it wherever Fusee is installed, so it imports only `seed_options`.
 """
 
-from __future__ import annotations
-
 import argparse
-from typing import TYPE_CHECKING
+
+lazy import pytest
 
 from fusee.testing import seed_options
-
-if TYPE_CHECKING:
-    import pytest
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

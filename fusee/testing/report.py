@@ -1,20 +1,14 @@
 """The report of a failed simulation: what each run waits for, the last events and the seed."""
 
-from __future__ import annotations
-
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from fusee.engine.reports import describe
 from fusee.engine.runs.run_state import RunState
-from fusee.testing.world.outcome import Endless
+from fusee.testing.world.outcome import Endless, Stuck
 from fusee.testing.world.scheduler import START_US
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import PendingOperation
-    from fusee.testing.world.outcome import Stuck
-    from fusee.testing.world.process import Process
-    from fusee.testing.world.world import World
+lazy from fusee.engine.reports.describe import PendingOperation
+lazy from fusee.testing.world.process import Process
+lazy from fusee.testing.world.world import World
 
 TRACE_LINES = 20
 LOG_LINES = 10

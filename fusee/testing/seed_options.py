@@ -1,7 +1,5 @@
 """The seed options of pytest's command line. The plugin sets them; `across_seeds` reads them."""
 
-from __future__ import annotations
-
 seed: int | None = None
 """Run only this seed."""
 

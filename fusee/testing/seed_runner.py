@@ -1,19 +1,15 @@
 """`across_seeds`, which repeats one test with many seeds."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import os
-from typing import TYPE_CHECKING, Any, ParamSpec
+from collections.abc import Callable
+from typing import Any, ParamSpec
 
 from fusee.base.exceptions import add_note
 from fusee.testing import seed_options
 from fusee.testing.world.seeds import number
 from fusee.values.codec.signature import signature_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 P = ParamSpec("P")
 _SEED_BITS = 32

@@ -1,14 +1,12 @@
 """`Simulator`, which runs a user's workflows under injected faults, reproducibly from a seed."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
+from typing import Any, ParamSpec, TypeVar, cast, overload
 
 from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import to_us
@@ -36,12 +34,10 @@ from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 from fusee.values.codec.payload import clear_codec_cache
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
-    from fusee.integrations.database import BaseDatabase
-    from fusee.sdk.interceptors import Interceptor
-    from fusee.testing.world.process import Process
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.integrations.database import BaseDatabase
+lazy from fusee.sdk.interceptors import Interceptor
+lazy from fusee.testing.world.process import Process
 
 REST_S = 1.0
 """How long the last process may keep working after the scenario ends: a few thousand steps."""

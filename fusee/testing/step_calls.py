@@ -9,32 +9,24 @@ Calls are recorded outside all processes, as a real service would record them. A
 process is not recorded and has no effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys
+from collections.abc import Awaitable, Callable, Generator
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from fusee.base.errors import PayloadError
 from fusee.base.exceptions import add_note
 from fusee.engine.reports.describe import text_of
 from fusee.sdk.current import current_step
 from fusee.sdk.ops.completion import Answer
-from fusee.sdk.step import spec_of
-from fusee.testing.cold_process import ColdRegistry, as_current_class
-from fusee.testing.stubs import StubCall, place_of, snapshot_of
+from fusee.sdk.step import StepSpec, spec_of
+from fusee.testing.cold_process import ColdRegistry, ModuleCopies, as_current_class
+from fusee.testing.stubs import Stub, StubCall, place_of, snapshot_of
 from fusee.testing.world.device import PowerLost
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Generator
-
-    from fusee.executor.attempt import Attempt
-    from fusee.sdk.step import StepSpec
-    from fusee.testing.cold_process import ModuleCopies
-    from fusee.testing.stubs import Stub
-    from fusee.testing.world.process import Process
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.testing.world.process import Process
 
 HINT: Final = (
     "  hint: after a crash the workflow called the step again with a value that is not in "

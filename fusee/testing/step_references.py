@@ -7,22 +7,17 @@ of the same name in another module. If the code looks up functions dynamically, 
 many objects, every step counts as known.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import deque
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from types import CodeType, FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from fusee.sdk.workflow import Workflow
 from fusee.values.codec.signature import name_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.sdk.step import StepSpec
+lazy from fusee.sdk.step import StepSpec
 
 VISITED_MAX: Final = 20_000
 NAMED_MAX: Final = 10

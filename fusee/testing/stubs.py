@@ -5,24 +5,19 @@ By default a stub acts like an idempotent service: a repeated key gets the same 
 `step_calls.py` routes calls to stubs.
 """
 
-from __future__ import annotations
-
 import inspect
+from collections.abc import Callable
 from copy import copy, deepcopy
 from dataclasses import dataclass
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from fusee.testing.assertion_errors import accepts, is_test_failure
 from fusee.values.codec.signature import name_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.sdk.context import Context
-    from fusee.sdk.step import StepSpec
-    from fusee.sdk.workflow import Workflow
-    from fusee.testing.cold_process import Call, ModuleCopies
+lazy from fusee.sdk.context import Context
+lazy from fusee.sdk.step import StepSpec
+lazy from fusee.sdk.workflow import Workflow
+lazy from fusee.testing.cold_process import Call, ModuleCopies
 
 
 class NotAnswered:

@@ -8,16 +8,11 @@ Such names are recorded as Python gives them, and only the reader translates. A 
 it was recorded always wins, and nothing is imported.
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Callable
 from contextvars import ContextVar
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
+from typing import Any
 
 MAIN_NAMES = ("__main__", "__mp_main__")
 

@@ -17,14 +17,11 @@ lengthens the right to act, because it is kept in memory only and a restarted ba
 about it (N-15).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
-if TYPE_CHECKING:
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 PAUSE_FACTOR: Final = 2
 FIRST_GROWTH: Final = 2

@@ -4,28 +4,20 @@ Paper: Liskov and Cowling, VR Revisited (2012), section 4.1, step 4. Unlike in t
 acknowledges the durable prefix of its log in this view, not a single operation.
 """
 
-from __future__ import annotations
+from collections.abc import Iterable
 
-from typing import TYPE_CHECKING
-
-from fusee.log.batch import BadBatch, decode_batch
+from fusee.log.batch import BadBatch, Batch, decode_batch
 from fusee.vr import backoff, clocks, log_write
 from fusee.vr.batch_requests import request_missing
 from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import Diverged
-from fusee.vr.messages import PrepareOk
+from fusee.vr.messages import Commit, Prepare, PrepareOk
 from fusee.vr.promises import is_log_view_saved
 from fusee.vr.rollback_detection import on_acked
 from fusee.vr.timeouts import adopt
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId
-    from fusee.vr.messages import Commit, Prepare
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready) -> None:

@@ -1,17 +1,11 @@
 """Request missing batches from other replicas, at a limited rate and from each replica in turn."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr.gaps import use_candidates
 from fusee.vr.messages import GetBatches, GetLog
 from fusee.vr.repair import batches_to_repair, is_missing
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import BatchId
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 BATCHES_PER_MESSAGE_MAX = 32
 

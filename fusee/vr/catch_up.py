@@ -6,26 +6,18 @@ is in its own hash chain (H-4). A replica that lacks a batch or cannot read it d
 because a negative reply proves nothing outside a view change (H-3).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 from fusee.log.superblock import BatchId
 from fusee.vr import gaps, log_stage, log_write
 from fusee.vr.backup import adopt_commit, append_in_order, decode_batches
 from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX, request_missing
 from fusee.vr.checkpoint import serve
-from fusee.vr.messages import Batches, LogRange
+from fusee.vr.messages import Batches, GetBatches, GetLog, LogRange
 from fusee.vr.promises import is_view_saved
-from fusee.vr.ready import ReadLog
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.vr.messages import GetBatches, GetLog
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.ready import ReadLog, Ready
+lazy from fusee.log.batch import Batch
+lazy from fusee.vr.state import ReplicaState
 
 BYTES_PER_MESSAGE_MAX = 1 << 20
 

@@ -14,13 +14,10 @@ computed. The reports of a view change carry enough clock readings, so a new vie
 them.
 """
 
-from __future__ import annotations
+from typing import NamedTuple
 
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from fusee.vr.messages import PrepareOk
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.messages import PrepareOk
+lazy from fusee.vr.state import ReplicaState
 
 APART_US_MAX = 1_000_000
 """Clocks that differ by less than this count as equal."""

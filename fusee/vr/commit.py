@@ -1,16 +1,10 @@
 """Advance the commit position, and announce it to the backups in heartbeats."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.ids import OpNumber
 from fusee.vr.messages import Commit
 from fusee.vr.quorum import quorum_op
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 def decide(state: ReplicaState) -> None:

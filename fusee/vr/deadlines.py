@@ -7,9 +7,7 @@ An idle replica ticks at most once per heartbeat. While it waits for anything, i
 shortest interval, to keep failover and repair fast (N-17). Unanswered requests back off (PG-2).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.vr import backoff, gaps, log_install
 from fusee.vr.batch_requests import request_missing
@@ -18,13 +16,10 @@ from fusee.vr.exit_view import ask_to_leave, silence_ns, view_wait_ns
 from fusee.vr.promises import is_view_saved
 from fusee.vr.reads import quorum_ns
 from fusee.vr.repair import is_missing
-from fusee.vr.state import ReplicaStatus
+from fusee.vr.state import ReplicaState, ReplicaStatus
 from fusee.vr.timeouts import abdication_ns, leave_ns, update_silence_timeout
 from fusee.vr.view_change import enter, report, try_choose
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
 
 HEARTBEAT_NS_MAX: Final = 100_000_000
 """Upper bound of the heartbeat interval.

@@ -12,18 +12,14 @@ expires after one silence timeout. Otherwise unrelated connection losses would a
 a view that lasts for months.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.base.limits import SILENCE_NS_MIN
 from fusee.vr import backoff
 from fusee.vr.messages import ExitView
 from fusee.vr.promises import is_view_saved
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 OPERATOR_NS: Final = 2_000_000_000
 """How long a member keeps asking on an operator's behalf, who reaches replicas one after another.

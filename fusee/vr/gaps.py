@@ -7,18 +7,14 @@ verified against this log's own chain (H-4). Any member may answer, in any statu
 with gaps in different places repair each other even when no view can begin.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.vr import log_write
 from fusee.vr.messages import GetBatches
 from fusee.vr.repair import batches_to_repair
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import BatchId
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 REWRITES_MAX: Final = 32
 """With this many repairs waiting for the disk, the next batch of a gap waits for a timer."""

@@ -4,14 +4,10 @@ The reports of each view change carry the last hang. The next primary therefore 
 has ended the previous reign, and waits longer before it hands over for the same reason.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.vr.messages import Hang
-
-if TYPE_CHECKING:
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 HANG_NS: Final = 10_000_000_000
 """The limit unless `hang_timeout` is set."""

@@ -8,21 +8,14 @@ the quorum.
 A standalone engine imports this module and none of the sub-protocols.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from enum import Enum
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
-from fusee.log.batch import DATA, build_batch
+from fusee.log.batch import DATA, Batch, build_batch
 from fusee.vr.quorum import quorum_op, quorum_size
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
 
 
 class ReplicaStatus(Enum):

@@ -9,9 +9,7 @@ together (I-3), even if the replica has entered a later view in the meantime.
 Paper: Liskov and Cowling, VR Revisited (2012), section 4.2, steps 3 to 5.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 from fusee.base.ids import OpNumber, View
 from fusee.log.superblock import BatchId
@@ -24,17 +22,11 @@ from fusee.vr.log_selection import Diverged
 from fusee.vr.log_write import pump
 from fusee.vr.messages import BodyState, GetBatches, GetView, StartView
 from fusee.vr.promises import is_log_view_saved, is_view_saved, save
-from fusee.vr.ready import Install
+from fusee.vr.ready import Install, Ready
 from fusee.vr.reconfig import epoch_end
-from fusee.vr.state import InstallJob, ReplicaStatus
+from fusee.vr.state import InstallJob, ReplicaState, ReplicaStatus
 from fusee.vr.tail import LogTail, entry_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.log.batch import Batch
 
 
 def begin(

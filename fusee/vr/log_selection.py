@@ -11,20 +11,13 @@ Cowling (2012) 4.2; Alagappan et al., Protocol-Aware Recovery (FAST '18) 3.4; Ti
 nack quorum.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import NOTHING, BodyState
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.vr.messages import DoViewChange
+from fusee.vr.messages import NOTHING, BodyState, DoViewChange
 
 
 class SelectedLog(msgspec.Struct, frozen=True):

@@ -13,25 +13,17 @@ If every peer has trimmed the needed part, the log starts at a checkpoint
 (`fusee.vr.checkpoint.install`).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.log.superblock import BatchId
 from fusee.vr.backup import decode_batches
 from fusee.vr.batch_requests import may_ask, request_log_after
 from fusee.vr.checkpoint.install import rebase
 from fusee.vr.log_selection import Diverged
-from fusee.vr.ready import Stage
-from fusee.vr.state import InstallJob, StagedRange
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.vr.messages import LogRange
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.ready import Ready, Stage
+from fusee.vr.state import InstallJob, ReplicaState, StagedRange
+lazy from fusee.log.batch import Batch
+lazy from fusee.vr.messages import LogRange
 
 
 def begin(

@@ -6,26 +6,18 @@ A completion counts only if the log still holds the batch and has not been repla
 the write of a batch that a later view dropped would mark its replacement as durable.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.log.batch import DATA
+from fusee.log.batch import DATA, Batch
 from fusee.log.superblock import BatchId
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import BodyState
-from fusee.vr.ready import Rewrite, Write
+from fusee.vr.ready import Ready, Rewrite, Write
 from fusee.vr.reconfig import epoch_end
 from fusee.vr.tail import Entry
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.log.batch import Batch
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 
 def append(state: ReplicaState, batch: Batch) -> None:

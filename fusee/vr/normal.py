@@ -16,31 +16,22 @@ Paper: Liskov and Cowling, VR Revisited (2012), section 4.1. Unlike in the paper
 acknowledges a durable prefix of the log, not single operations.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.base.ids import OpNumber
-from fusee.log.batch import DATA
+from fusee.log.batch import DATA, Batch
 from fusee.vr import clocks, log_write
 from fusee.vr.backup import send_ack
 from fusee.vr.checkpoint import quorum_checkpoints
 from fusee.vr.commit import decide
 from fusee.vr.local import on_groups
 from fusee.vr.log_selection import Diverged
-from fusee.vr.messages import Prepare
+from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.promises import is_log_view_saved
 from fusee.vr.reconfig import learners
-from fusee.vr.state import ReplicaStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId
-    from fusee.vr.messages import PrepareOk
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.state import ReplicaState, ReplicaStatus
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Ready
 
 
 def can_propose(state: ReplicaState) -> bool:

@@ -5,15 +5,8 @@ durable (G-1), and may make claims about a log only once its log view is durable
 superblock update runs at a time. Changes made in the meantime go into the next update.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.vr.ready import Save
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.ready import Ready, Save
+lazy from fusee.vr.state import ReplicaState
 
 
 def save(state: ReplicaState, ready: Ready) -> None:

@@ -4,14 +4,9 @@ With f = (N - 1) / 2, the commit, view change and nack quorums are all f + 1. A 
 even size, because a single batch both removes the old member and adds its replacement.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Collection
 
 from fusee.base.ids import OpNumber
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
 
 GROUP_SIZES = (1, 3, 5)
 

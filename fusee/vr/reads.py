@@ -11,18 +11,12 @@ Source: Ongaro (2014), section 6.4. Instead of sequence numbers, Fusee uses the 
 heartbeats already carry.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.clock import FOREVER_NS
 from fusee.vr.commit import send_heartbeat
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 class PendingRead(msgspec.Struct, frozen=True, gc=False):

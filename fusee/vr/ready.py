@@ -8,8 +8,6 @@ superblock update is added only after that update is durable (G-1, G-2). So the 
 first and write second, which ships a batch before the local flush (N-1).
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.log.batch import Batch

@@ -8,17 +8,10 @@ next copy to fail may be the last, so the repair starts at once.
 Damage that was found when the log was opened is tracked in the tail instead (`fusee.vr.tail`).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import BodyState
-from fusee.vr.ready import Rewrite
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.ready import Ready, Rewrite
+lazy from fusee.vr.state import ReplicaState
 
 
 def on_lost(state: ReplicaState, batch: BatchId, ready: Ready) -> None:

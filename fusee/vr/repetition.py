@@ -4,8 +4,6 @@ A peer that does not answer may only be slow. At a fixed interval, the requests 
 faster than it serves them, and it would never catch up.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

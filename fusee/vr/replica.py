@@ -8,11 +8,9 @@ An input ends with `full_check`, which lets every sub-protocol do its pending wo
 replica is steady, the inputs of normal operation skip that step (`fusee.vr.steady_state`).
 """
 
-from __future__ import annotations
+from collections.abc import Sequence
 
-from typing import TYPE_CHECKING
-
-from fusee.log.batch import BatchKind, mark_sections
+from fusee.log.batch import Batch, BatchKind, mark_sections
 from fusee.vr import (
     backup,
     catch_up,
@@ -32,6 +30,7 @@ from fusee.vr import (
 from fusee.vr.batch_requests import may_ask
 from fusee.vr.checkpoint import dispatch, quorum_checkpoints
 from fusee.vr.messages import (
+    AnyMessage,
     Batches,
     CheckpointMessage,
     Chunk,
@@ -58,17 +57,10 @@ from fusee.vr.promises import on_saved
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Ready, Rewrite, Save, Stage, Write
 from fusee.vr.reconfig import epochs, learners
 from fusee.vr.restart import on_member_recovered
-from fusee.vr.state import ReplicaStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.superblock import BatchId, Member
-    from fusee.vr.checkpoint.store_duties import StoreOutcome
-    from fusee.vr.log_selection import UndecidedBatch
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.state import ReplicaState
+from fusee.vr.state import ReplicaState, ReplicaStatus
+lazy from fusee.log.superblock import BatchId, Member
+lazy from fusee.vr.checkpoint.store_duties import StoreOutcome
+lazy from fusee.vr.log_selection import UndecidedBatch
 
 _DEAF = ReplicaStatus.RECOVERING, ReplicaStatus.BARRED
 _OF_ANYBODY = Reminder | Introduction

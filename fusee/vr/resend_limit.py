@@ -8,17 +8,10 @@ A range of the log is limited at any size. A replica of release 0.4.0 answers ev
 a further request, so the copies would multiply (PG-3).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.checksum import hash128
 from fusee.base.limits import KIB
-from fusee.vr.messages import Batches, Chunk, LogRange
-
-if TYPE_CHECKING:
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.state import ReplicaState
+from fusee.vr.messages import AnyMessage, Batches, Chunk, LogRange
+lazy from fusee.vr.state import ReplicaState
 
 LARGE_BYTES = 64 * KIB
 BYTE_NS = 1_000

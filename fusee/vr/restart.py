@@ -4,18 +4,11 @@ A restarted primary never leads its stored view again, only a later one (R-1). B
 quorum committed may be missing from its own disk.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr.backup import acknowledge
 from fusee.vr.reconfig import epoch_end
-from fusee.vr.state import ReplicaStatus
+from fusee.vr.state import ReplicaState, ReplicaStatus
 from fusee.vr.view_change import enter
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
 
 
 def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:

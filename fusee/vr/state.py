@@ -4,8 +4,6 @@ The sub-protocols change `ReplicaState` and nothing else. `check` asserts the in
 every `Replica.full_check`, and in the simulator after every input.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

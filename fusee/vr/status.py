@@ -4,8 +4,6 @@ It holds only numbers and short words, so that the command line, JSON output and
 the same values. Ages are in milliseconds before `at_us`, and None means "never".
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

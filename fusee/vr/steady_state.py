@@ -11,16 +11,10 @@ anywhere else must clear the flag. The simulator checks that a skipped call woul
 work.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr.promises import is_log_view_saved
 from fusee.vr.reads import is_followed
 from fusee.vr.repair import is_missing
-
-if TYPE_CHECKING:
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 
 def is_steady(state: ReplicaState) -> bool:

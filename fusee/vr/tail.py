@@ -9,17 +9,13 @@ disk.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import NOTHING, BatchSummary, BodyState
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.batch import Batch
+lazy from fusee.log.batch import Batch
 
 
 class Entry(msgspec.Struct, gc=False):

@@ -6,18 +6,14 @@ commits, so do its tickets. A batch takes all waiting groups, up to 1 MiB, and a
 split between two batches.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
+from collections.abc import Iterator, Sequence
 from itertools import count
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.record.group import SECTION_OF_ONE, encode_sections
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 
 class Tickets:

@@ -10,14 +10,8 @@ pauses instead.
 Neither changes the primary's right to act; see `fusee.vr.announcements`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr import backoff
-
-if TYPE_CHECKING:
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 LAG_FACTOR = 10
 LAG_SILENCE_NS_MAX = 2_000_000_000

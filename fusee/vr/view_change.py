@@ -9,9 +9,7 @@ the old log until a bracket with the complete new one is durable.
 Paper: Liskov and Cowling, VR Revisited (2012), section 4.2.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from fusee.base.ids import View
 from fusee.vr import backoff, clocks, gaps, hangs, log_install, log_stage, rollback_detection
@@ -19,14 +17,9 @@ from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import SelectedLog, UndecidedBatch, choose, reported_state
 from fusee.vr.messages import NOTHING, DoViewChange, Hang
 from fusee.vr.promises import is_log_view_saved, save
-from fusee.vr.state import ReplicaStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.log.superblock import BatchId
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.state import ReplicaState, ReplicaStatus
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import Ready
 
 
 def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:

@@ -4,8 +4,6 @@ Both are ASGI applications that send requests to a `WebTarget`, and both stand b
 `RequestGuard`. An application mounts them, or `WebServer` serves them from a thread of its own.
 """
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 
 from fusee.base.errors import ConfigError

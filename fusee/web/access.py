@@ -1,25 +1,18 @@
 """Decide who may use the web UI and the HTTP API, from a request's address and headers."""
 
-from __future__ import annotations
-
 import base64
 import re
+from collections.abc import Mapping
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from fusee.base.errors import ConfigError
 from fusee.base.names import storable_name
 from fusee.web.default_token import COOKIE, DefaultToken
-from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, parse_roles
+from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, Role, parse_roles
 from fusee.web.token_file import TokenFile
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.runtime.config import WebConfig
-    from fusee.web.identity import Role
+lazy from fusee.runtime.config import WebConfig
 
 _PROXY_HEADERS = frozenset(("forwarded", "x-forwarded-for", "x-real-ip"))
 _SAFE_METHODS = ("GET", "HEAD")

@@ -4,24 +4,18 @@ They exist only in this process. A client that has lost its call repeats it with
 ID, here or on another replica, and no run gets it twice (BK-2).
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Hashable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import Refusal, RefusalKind
-from fusee.api.requests import ShowRequest, SignalRequest
+from fusee.api.requests import Caller, Request, ShowRequest, SignalRequest
 from fusee.base.errors import FuseeError, Overloaded
 from fusee.client import bulk
 from fusee.engine.reports.list_types import BulkResult, ListRequest
 from fusee.engine.reports.unread_signal import signal_warning
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable
-
-    from fusee.api.requests import Caller, Request
 
 JOBS_MAX = 64
 RUNS_MAX = 1_000_000

@@ -5,19 +5,15 @@ Links end up in logs, and a browser sends a cookie to every port of its host. So
 token itself, but a *pass*: a time at which it expires, signed with the token.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.io.host.user_token import TOKEN_BYTES, create_token, token_path
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 COOKIE: Final = "fusee_pass"
 PARAMETER: Final = "token"

@@ -1,7 +1,5 @@
 """The HTTP status of each error that a call of the engine can raise."""
 
-from __future__ import annotations
-
 from fusee.base import errors
 
 # The first match wins, so subclasses come before their base classes.

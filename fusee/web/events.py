@@ -6,27 +6,22 @@ this module asks uvicorn itself, if that is the server. Other servers cancel a r
 grace period.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import signal
 import sys
 import threading
 import weakref
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing
 from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from starlette.responses import Response
+lazy from starlette.types import Receive, Scope, Send
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import KIB, WEB_CONNECTIONS_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Iterator
-
-    from starlette.types import Receive, Scope, Send
 
 HEADERS = {"cache-control": "no-store, no-transform", "x-accel-buffering": "no"}
 """They keep proxies from caching, compressing and buffering the events."""

@@ -1,9 +1,8 @@
 """Put the web UI and the HTTP API together for one target: mounted, or on servers of their own."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote, urlsplit
+
+lazy from starlette.types import ASGIApp, Receive, Scope, Send
 
 from fusee.base.addresses import WEB_PORT, split_address
 from fusee.web.access import AccessPolicy
@@ -11,13 +10,9 @@ from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api
 from fusee.web.server import WebServer
 from fusee.web.ui.app import create_ui
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp, Receive, Scope, Send
-
-    from fusee.io.net.tls import ChainEnd
-    from fusee.runtime.config import EngineConfig
-    from fusee.web.target import WebTarget
+lazy from fusee.io.net.tls import ChainEnd
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.web.target import WebTarget
 
 
 class WebFrontend:

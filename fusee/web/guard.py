@@ -1,26 +1,18 @@
 """The ASGI middleware in front of the web UI and the HTTP API."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl, quote, urlencode
 
-from starlette.responses import RedirectResponse
+from starlette.responses import RedirectResponse, Response
+lazy from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from fusee.base.addresses import join_address
 from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
 from fusee.web.default_token import COOKIE, COOKIE_S, PARAMETER
 from fusee.web.identity import IDENTITY_KEY, AccessDenied, Role
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from starlette.responses import Response
-    from starlette.types import ASGIApp, Message, Receive, Scope, Send
-
-    from fusee.web.access import AccessPolicy
+lazy from fusee.web.access import AccessPolicy
 
 SECURITY_HEADERS = {
     "content-security-policy": (

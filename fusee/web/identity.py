@@ -1,16 +1,12 @@
 """The identity of an authenticated client: its name, and the roles that say what it may do."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable
 from enum import StrEnum
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from starlette.types import Scope
 
 from fusee.base.errors import ConfigError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from starlette.types import Scope
 
 IDENTITY_KEY = "fusee.identity"
 """Where `RequestGuard` puts the identity in the scope of a request."""

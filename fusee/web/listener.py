@@ -4,8 +4,6 @@ uvicorn's limit applies only once a connection has sent a request, and does not 
 limit on open files. This socket refuses a connection as it accepts it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import socket

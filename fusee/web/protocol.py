@@ -5,20 +5,17 @@ headers and trailers, and reads pipelined requests faster than it answers them. 
 uses h11, which has bounds for those.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Sized
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
+from starlette.types import Receive, Scope, Send
 from uvicorn.protocols.http.flow_control import FlowControl
 
 from fusee.web.guard import CERTIFICATE_KEY
 
 if TYPE_CHECKING:
-    from collections.abc import Sized
-
-    from starlette.types import Receive, Scope, Send
     from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol as AutoHTTPProtocol
 else:
     from uvicorn.protocols.http.auto import AutoHTTPProtocol

@@ -4,28 +4,21 @@ Rendering and HTTP then never run on the application's loop, and the application
 handlers and its logging configuration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
-from typing import TYPE_CHECKING
 
 import uvicorn
+lazy from starlette.types import ASGIApp
 
 from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import WEB_CONNECTIONS_MAX
-from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
+from fusee.web.access import AUTHENTICATION_SETTINGS, AccessPolicy, is_loopback
 from fusee.web.events import THREAD
 from fusee.web.listener import WebListener, WebLoop
 from fusee.web.protocol import WebProtocol
 from fusee.web.tls import WebTls
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp
-
-    from fusee.runtime.config import WebConfig
-    from fusee.web.access import AccessPolicy
+lazy from fusee.runtime.config import WebConfig
 
 GRACE_S = 1
 """How long closing waits for the responses that are being sent."""

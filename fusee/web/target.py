@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -14,6 +15,7 @@ from fusee.api.encryption import needs_key, without_key
 from fusee.api.requests import (
     Caller,
     PollStepsRequest,
+    Request,
     StartRequest,
     with_source,
 )
@@ -24,16 +26,11 @@ from fusee.client.actor import ACTOR, attributed
 from fusee.client.stored_calls import STORES, store_call
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.telemetry import Tracing
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.admin.messages import OwnerInfo
-    from fusee.api.requests import Request
-    from fusee.io.net.tls import Tls
-    from fusee.runtime.backends.standalone import OpenProgress
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.wire.calls import StepPollReply
+lazy from fusee.admin.messages import OwnerInfo
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.runtime.backends.standalone import OpenProgress
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.wire.calls import StepPollReply
 
 R = TypeVar("R")
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
-from fusee.io.net.tls import CHECK_S, fingerprint_of, presented_chain_end
-
-if TYPE_CHECKING:
-    from fusee.io.net.tls import ChainEnd
-    from fusee.runtime.config import WebConfig
+from fusee.io.net.tls import CHECK_S, ChainEnd, fingerprint_of, presented_chain_end
+lazy from fusee.runtime.config import WebConfig
 
 LOGGER = logger("fusee.web")
 

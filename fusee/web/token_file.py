@@ -11,24 +11,19 @@ it.
 The token comes last, so that a line which is cut short never has more roles than the whole line.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
 from fusee.base.names import storable_name
 from fusee.base.text import decode_text, has_control_characters, stripped_lines
 from fusee.web.identity import ALL_ROLES, Role, parse_roles
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.runtime.config import StrPath
+lazy from fusee.runtime.config import StrPath
 
 LOGGER = logger("fusee.web")
 TOKEN_LENGTH_MIN = 16

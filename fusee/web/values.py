@@ -1,7 +1,5 @@
 """Read the JSON that web clients send."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from typing import Any

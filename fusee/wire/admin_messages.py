@@ -6,10 +6,9 @@ request that changes something names the group and the view or epoch that it app
 delayed request or a second operator cannot change anything by mistake.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 
@@ -29,10 +28,6 @@ from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, WireFrameFault
 from fusee.wire.hello import Identity, Number, Slot, Text
 from fusee.wire.member_table import is_table
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
 
 GRACE_MS_MAX = 3_600_000
 """The longest grace period of a handover. It is limited because all runs wait meanwhile."""

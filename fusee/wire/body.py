@@ -1,15 +1,11 @@
 """Decode and validate the untrusted msgpack body of a frame."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
 from fusee.wire.frame import BadFrame, WireFrameFault
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 Body = bytes | bytearray | memoryview
 _FOREIGN = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)

@@ -7,14 +7,9 @@ A replica's port accepts only the first form, so a worker's certificate can neit
 nor change its membership. The port for workers accepts both.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Set as AbstractSet
 
 from fusee.wire.hello import certificate_name
-
-if TYPE_CHECKING:
-    from collections.abc import Set as AbstractSet
 
 _SUFFIXES = (".fusee.internal", ".fusee-worker.internal")
 

@@ -13,20 +13,15 @@ Messages and calls carry a checksum keyed with their group ID instead of a body 
 A reply that is longer than one frame is sent as PART frames, followed by a LAST frame.
 """
 
-from __future__ import annotations
-
 import struct
+from collections.abc import Iterator
 from enum import IntEnum, StrEnum
 from functools import lru_cache
-from typing import TYPE_CHECKING
 from zlib import crc32
 
 import msgspec
 
 from fusee.base.limits import WIRE_FRAME_BYTES_MAX, WIRE_PART_BYTES_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 MAGIC = b"fz"
 VERSION = 1

@@ -1,15 +1,9 @@
 """Validate a member table that was received over the network."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.checksum import HASH_SIZE
 from fusee.base.limits import MEMBER_ADDRESS_BYTES_MAX, MEMBER_NAME_BYTES_MAX
 from fusee.vr.quorum import GROUP_SIZES
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import Member
+lazy from fusee.log.superblock import Member
 
 
 def is_table(members: tuple[Member, ...]) -> bool:

@@ -7,9 +7,8 @@ The joined bodies of a packet's frames are one msgpack array of messages. A send
 that one iteration of its loop has produced into one packet.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated, Any
+from collections.abc import Callable, Sequence
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -22,7 +21,7 @@ from fusee.base.limits import (
     WIRE_PART_BYTES_MAX,
     WORKER_HELLO_BYTES_MAX,
 )
-from fusee.wire.body import body_decoder
+from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import (
     BadFrame,
     FrameDecoder,
@@ -31,14 +30,15 @@ from fusee.wire.frame import (
     encode_frame,
     encode_parts,
 )
-from fusee.wire.worker_messages import SessionEnd, ToServer, ToWorker, WorkerHello, WorkerWelcome
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.wire.body import Body
-    from fusee.wire.worker_messages import Blocked, Message
-
+from fusee.wire.worker_messages import (
+    Blocked,
+    Message,
+    SessionEnd,
+    ToServer,
+    ToWorker,
+    WorkerHello,
+    WorkerWelcome,
+)
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_to_server = body_decoder(Annotated[list[ToServer], Meta(max_length=PACKET_MESSAGES_MAX)])

@@ -15,11 +15,10 @@ driver sends `take_output()` and closes the connection once `is_over` is set. Th
 later, and the protocol resends whatever matters.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
+from collections.abc import Set as AbstractSet
 from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -45,10 +44,6 @@ from fusee.wire.hello import (
     hello_of,
     number_of,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from collections.abc import Set as AbstractSet
 
 CHECKSUM_SIZE = 8
 ReceivedMessage = AnyMessage | bytes

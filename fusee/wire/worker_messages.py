@@ -11,8 +11,6 @@ Messages are msgpack arrays that begin with a tag. Tags are never reused, and fi
 appended, with a default.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated, Literal
 

@@ -1,12 +1,10 @@
 """The backend of an engine that is a worker or a client of a server."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -19,8 +17,8 @@ from fusee.base.version import __version__
 from fusee.engine.runs.run_table import RunTable
 from fusee.log.archive_hold import ArchiveHold
 from fusee.record.kinds import RETENTION_S
-from fusee.runtime.backends.interface import BackendKind
-from fusee.runtime.backends.standalone import SEAL_SLOW_S
+from fusee.runtime.backends.interface import BackendKind, GetDeployFiles
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, OpenProgress
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from fusee.wire.hello import TEXT_MAX
@@ -32,27 +30,21 @@ from fusee.worker.hang_monitor import HangMonitor
 from fusee.worker.link import ServerLink
 from fusee.worker.run_index import RemoteIndex
 from fusee.worker.sockets import SocketConnector
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.base.measurements import Measurements
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.io.disk.directory import Directory
-    from fusee.io.host.environment import Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.log.device import Device
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.runtime.backends.interface import GetDeployFiles
-    from fusee.runtime.backends.standalone import OpenProgress
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.lifecycle import OpenBackend
-    from fusee.runtime.parts import EngineParts
-    from fusee.sdk.registry import Registry
-    from fusee.worker.transport import Connector
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.measurements import Measurements
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.io.disk.directory import Directory
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.log.device import Device
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.runtime.lifecycle import OpenBackend
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.sdk.registry import Registry
+lazy from fusee.worker.transport import Connector
 
 
 def worker_opener(

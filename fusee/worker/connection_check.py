@@ -4,25 +4,26 @@ A test is a second connection, on which the process introduces itself as a clien
 own. Servers of every release answer that, and the session of the worker is not affected.
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.wire.frame import BadFrame
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.packets import encode_hello, worker_decoder
-from fusee.wire.worker_messages import CertificatesChecked, EndReason, ServersReached, SessionEnd
-from fusee.worker.transport import ConnectFailed
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.io.net.tls import Tls
-    from fusee.wire.worker_messages import ToServer, WorkerHello, WorkerWelcome
-    from fusee.worker.transport import Connector
+from fusee.wire.worker_messages import (
+    CertificatesChecked,
+    EndReason,
+    ServersReached,
+    SessionEnd,
+    ToServer,
+    WorkerHello,
+    WorkerWelcome,
+)
+from fusee.worker.transport import ConnectFailed, Connector
+lazy from fusee.io.net.tls import Tls
 
 ANSWER_S = 5.0
 """A server that takes longer counts as unreachable, which says nothing about certificates."""

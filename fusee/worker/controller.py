@@ -1,13 +1,12 @@
 """Connect the parts of a worker, and pass each event of its link to the part that handles it."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from fusee.base.errors import EngineError, NotPrimary
+from fusee.base.errors import EngineError, EngineStopped, NotPrimary
 from fusee.base.fleets import DEFAULT_FLEET, FleetView
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
@@ -27,17 +26,13 @@ from fusee.worker.routed_calls import RoutedCallHandler
 from fusee.worker.router import ClientRouter, WorkerRouter
 from fusee.worker.shards import ShardOwner
 from fusee.worker.stragglers import OwnStragglers
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.errors import EngineStopped
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.runtime.parts import EngineParts
-    from fusee.worker.commit_log import RemoteCommitLog
-    from fusee.worker.deploy_check import WorkerCheck
-    from fusee.worker.link import ServerLink
-    from fusee.worker.run_index import RemoteIndex
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.worker import deploy_check
+lazy from fusee.worker.commit_log import RemoteCommitLog
+lazy from fusee.worker.deploy_check import WorkerCheck
+lazy from fusee.worker.link import ServerLink
+lazy from fusee.worker.run_index import RemoteIndex
 
 LOGGER = logger("fusee.worker")
 
@@ -97,8 +92,6 @@ class WorkerController:
         core.table.is_encrypted = False
         self._check: WorkerCheck | None = None
         if parts.deploy_check is not None:
-            from fusee.worker import deploy_check  # Few workers need it.
-
             self._check = deploy_check.WorkerCheck(parts.deploy_check, link, index, self._declare)
         self._has_served = False
         self._is_declared = False

@@ -1,26 +1,18 @@
 """The deploy check of a worker, on journals that it reads from its server (DC-10)."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable, Collection
 from contextvars import Context
-from typing import TYPE_CHECKING
 
-from fusee.base.deploy_verdict import DeployState
+from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.logging import logger
 from fusee.engine.runs.run_index import StoredRun
 from fusee.record.kinds import Status
-from fusee.wire.worker_messages import AskSurvey, DeployChecked, LookUp
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from fusee.base.deploy_verdict import DeployVerdict
-    from fusee.base.run_survey import RunKey, Survey
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.wire.worker_messages import Found, Surveyed, WaiveCheck
-    from fusee.worker.link import ServerLink
-    from fusee.worker.run_index import RemoteIndex
+from fusee.wire.worker_messages import AskSurvey, DeployChecked, Found, LookUp, Surveyed, WaiveCheck
+lazy from fusee.base.run_survey import RunKey, Survey
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.worker.link import ServerLink
+lazy from fusee.worker.run_index import RemoteIndex
 
 LOGGER = logger("fusee.worker")
 

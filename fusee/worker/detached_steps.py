@@ -7,12 +7,10 @@ its code can call them again (WK-4). Otherwise the outcomes are sent to the shar
 Losing an outcome is safe: its function then runs again, as it does after a crash.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
+from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import FuseeError
@@ -22,15 +20,11 @@ from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.steps.outcome_transfer import accept, forward_late_results, pending_attempts
 from fusee.engine.steps.stragglers import run_again
 from fusee.engine.streams.writes import count_of, read_writers
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
-
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import AttemptState, RunState
-    from fusee.executor.attempt import Attempt
-    from fusee.executor.runner import StepRunner
-    from fusee.wire.calls import StepAttempt, StepOutcome
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import AttemptState, RunState
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.wire.calls import StepAttempt, StepOutcome
 
 LOGGER = logger("fusee.worker")
 _RunKey = tuple[str, int]

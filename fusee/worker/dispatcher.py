@@ -1,36 +1,36 @@
 """Execute requests for a worker's own shards, and wait for the look-ups that they need."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
+from collections.abc import Callable, Collection
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.api.requests import CheckStartRequest, CodeTypesRequest, DeleteRequest, MessagesRequest
+from fusee.api.requests import (
+    CheckedStart,
+    CheckStartRequest,
+    CodeTypesRequest,
+    DeleteRequest,
+    MessagesRequest,
+    Request,
+)
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.language import is_host
 from fusee.base.limits import SHARD_COUNT
-from fusee.client.local import NOT_OWNED
+from fusee.client.local import NOT_OWNED, Handler, LocalDispatcher
 from fusee.client.start_check import bind_foreign, check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
-from fusee.engine.outbox.messages import StartChild
+from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.outbox.receiver import receive_all
 from fusee.engine.runs.run_index import IndexMiss
 from fusee.worker.foreign_values import plain_message, plain_receipt
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from fusee.api.code_types import CodeTypes
-    from fusee.api.requests import CheckedStart, Request
-    from fusee.client.local import Handler, LocalDispatcher
-    from fusee.engine.outbox.messages import AnyMessage, Receipt
-    from fusee.sdk.registry import Registry
-    from fusee.worker.commit_log import RemoteCommitLog
+lazy from fusee.api.code_types import CodeTypes
+lazy from fusee.client.code_types import code_types
+lazy from fusee.sdk.registry import Registry
+lazy from fusee.worker.commit_log import RemoteCommitLog
 
 T = TypeVar("T")
 
@@ -124,8 +124,6 @@ class WorkerHandlers:
         return await delete(request)
 
     async def _code_types(self, request: CodeTypesRequest) -> CodeTypes:
-        from fusee.client.code_types import code_types  # A late import (LI-1).
-
         return code_types(self._registry)
 
     async def _check_start(self, request: CheckStartRequest) -> CheckedStart:

@@ -4,19 +4,11 @@ Python and TypeScript tag the values that JSON lacks. Between a Python worker an
 become plain JSON before they are recorded, so a replay needs no knowledge of their sender.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from fusee.api.plain_values import plain_if_tagged
-from fusee.engine.outbox.messages import ChildResult, SendSignal, StartChild
-from fusee.record.kinds import Outcome
-
-if TYPE_CHECKING:
-    from fusee.engine.outbox.messages import AnyMessage, Receipt
-    from fusee.record.kinds import Completed
+from fusee.engine.outbox.messages import AnyMessage, ChildResult, Receipt, SendSignal, StartChild
+from fusee.record.kinds import Completed, Outcome
 
 
 def plain_message(message: AnyMessage) -> AnyMessage:

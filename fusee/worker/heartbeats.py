@@ -1,21 +1,13 @@
 """What a worker learns from its heartbeats: the right to act, confirmations, and the time."""
 
-from __future__ import annotations
-
 from collections import deque
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
 
 from fusee.base.diagnostics.tracker import Tally
 from fusee.base.errors import Overloaded
 from fusee.base.limits import WAITING_CALLS_MAX
-from fusee.wire.worker_messages import Heartbeat
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.wire.worker_messages import HeartbeatAck
+from fusee.wire.worker_messages import Heartbeat, HeartbeatAck
+lazy from fusee.base.clock import Clock
 
 
 class ServerClock:

@@ -1,17 +1,11 @@
 """Tell the server which runs this worker holds, so that lists and counts can show them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.worker_messages import Holds
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.worker.commit_log import RemoteCommitLog
-    from fusee.worker.link import ServerLink
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.worker.commit_log import RemoteCommitLog
+lazy from fusee.worker.link import ServerLink
 
 CHANGES_MAX = 1_000
 """The most changes in one message."""

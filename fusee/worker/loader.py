@@ -3,24 +3,18 @@
 A call loads the run that it needs by itself, without waiting for this.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable, Collection
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.outbox.dispatch import resume_outbox
 from fusee.engine.runs.run_index import IndexMiss
 from fusee.engine.runs.run_state import RunState
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.wire.worker_messages import ActiveRuns
-    from fusee.worker.parking import RemoteParker
-    from fusee.worker.run_index import RemoteIndex
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.wire.worker_messages import ActiveRuns
+lazy from fusee.worker.parking import RemoteParker
+lazy from fusee.worker.run_index import RemoteIndex
 
 LOOK_UPS_MAX = 50
 """How many journals are requested at a time."""

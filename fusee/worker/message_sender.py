@@ -4,27 +4,20 @@ A message for one of the worker's own shards takes the same path, so a run behav
 wherever its shard is, and no turn ever waits for a look-up.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Awaitable, Callable, Container
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.api.requests import MessagesRequest
 from fusee.base.errors import EngineStopped, FuseeError, NotPrimary
 from fusee.base.language import is_host
 from fusee.base.limits import MESSAGE_BYTES_IN_FLIGHT_MAX
 from fusee.base.logging import logger
-from fusee.engine.outbox.messages import size_of
-from fusee.engine.outbox.remote import RemoteOutbox
+from fusee.engine.outbox.messages import AnyMessage, Receipt, size_of
+from fusee.engine.outbox.remote import Channel, RemoteOutbox
 from fusee.worker.router import FleetUnavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Container
-
-    from fusee.engine.outbox.messages import AnyMessage, Receipt
-    from fusee.engine.outbox.remote import Channel
-    from fusee.engine.scheduler import RunScheduler
+lazy from fusee.engine.scheduler import RunScheduler
 
 LOGGER = logger("fusee")
 RETRY_S = 0.5

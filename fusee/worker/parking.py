@@ -1,22 +1,16 @@
 """Wake a worker's parked runs, whose due times and journals must come from the server."""
 
-from __future__ import annotations
-
+from collections.abc import Container
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.residency.park import RunParker
 from fusee.engine.runs.run_index import Due, IndexMiss
-
-if TYPE_CHECKING:
-    from collections.abc import Container
-
-    from fusee.engine.core import Core
-    from fusee.engine.timers import TimerKey
-    from fusee.wire.worker_messages import DueRuns
-    from fusee.worker.run_index import RemoteIndex
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.timers import TimerKey
+lazy from fusee.wire.worker_messages import DueRuns
+lazy from fusee.worker.run_index import RemoteIndex
 
 
 class RemoteParker(RunParker):

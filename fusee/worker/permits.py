@@ -1,21 +1,21 @@
 """Ask the server for the permits of limits, which it counts for all workers (SV-11)."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator
 from itertools import count
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from fusee.base.limits import LIMIT_NAMES_MAX, PERMIT_REQUESTS_MAX
-from fusee.engine.steps.permits import PermitTable, key_digest
-from fusee.wire.worker_messages import DeclarePermits, PermitsUsed, RequestPermits, ReturnPermits
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from fusee.engine.steps.permits import LimitInfo, LimitUse
-    from fusee.record.kinds import LimitRule
-    from fusee.wire.worker_messages import PermitsGranted, ToServer
+from fusee.engine.steps.permits import LimitInfo, LimitUse, PermitTable, key_digest
+from fusee.wire.worker_messages import (
+    DeclarePermits,
+    PermitsGranted,
+    PermitsUsed,
+    RequestPermits,
+    ReturnPermits,
+    ToServer,
+)
+lazy from fusee.record.kinds import LimitRule
 
 W = TypeVar("W")
 

@@ -1,36 +1,34 @@
 """Answer the calls that the server routes to a worker, for other engines and for operators."""
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from msgspec.structs import replace
 
 from fusee.api.envelopes import Unread
-from fusee.api.requests import AnyRequest, ExecuteStoredRequest, StartRequest, StoredOutcome
+from fusee.api.requests import (
+    AnyRequest,
+    ExecuteStoredRequest,
+    Request,
+    StartRequest,
+    StoredOutcome,
+)
 from fusee.base.errors import EngineStopped, NotPrimary, Overloaded
 from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
-from fusee.client.local import NOT_OWNED
+from fusee.client.local import NOT_OWNED, LocalDispatcher
 from fusee.client.request_executor import RequestExecutor, error_reply
 from fusee.client.start_check import KnownCode
 from fusee.client.stored_calls import outcome_of, unpack_call
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import SignalReply
 from fusee.wire.frame import BadFrame
-from fusee.wire.worker_messages import Answer, Retry
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Awaitable, Callable
-
-    from fusee.api.requests import Request
-    from fusee.client.local import LocalDispatcher
-    from fusee.runtime.parts import EngineParts
-    from fusee.wire.worker_messages import AdminCall, Forget, RoutedCall
-    from fusee.worker.link import ServerLink
-    from fusee.worker.run_index import RemoteIndex
+from fusee.wire.worker_messages import AdminCall, Answer, Forget, Retry, RoutedCall
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.worker.link import ServerLink
+lazy from fusee.worker.run_index import RemoteIndex
 
 _decode_request = body_decoder(AnyRequest)
 

@@ -9,12 +9,11 @@ With fleets, only the server knows whose an ID is, so calls for the own shards g
 `RetryingCaller` repeats a call that ends without an answer, with the same request ID.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable, Coroutine
 from contextlib import nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -25,9 +24,17 @@ from fusee.api.requests import (
     MessagesRequest,
     OutcomesRequest,
     ReadItemsRequest,
+    Request,
     ResultRequest,
 )
-from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge, UnknownWorkflow
+from fusee.base.errors import (
+    EngineError,
+    KeyMissing,
+    NoQuorum,
+    OutcomeUnknown,
+    PayloadTooLarge,
+    UnknownWorkflow,
+)
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
     FORWARDED_CALLS_MAX,
@@ -36,27 +43,18 @@ from fusee.base.limits import (
     WIRE_FRAME_BYTES_MAX,
 )
 from fusee.base.logging import logger
-from fusee.client.encryption import encode_message, forward
+from fusee.client.encryption import Send, encode_message, forward
 from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
 from fusee.client.stored_calls import STORES, store_call
 from fusee.client.streams import opened
 from fusee.client.waiters import fail_in_batches
 from fusee.wire.body import body_decoder
-from fusee.wire.calls import CallReply
+from fusee.wire.calls import CallReply, StepOutcome
 from fusee.wire.frame import BadFrame
-from fusee.wire.worker_messages import Call, Forget
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    from fusee.api.requests import Request
-    from fusee.base.errors import EngineError
-    from fusee.client.encryption import Send
-    from fusee.client.local import LocalDispatcher
-    from fusee.wire.calls import StepOutcome
-    from fusee.wire.worker_messages import Answer, Retry
-    from fusee.worker.link import ServerLink
+from fusee.wire.worker_messages import Answer, Call, Forget, Retry
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.worker.link import ServerLink
 
 T = TypeVar("T")
 

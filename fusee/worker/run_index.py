@@ -10,11 +10,11 @@ stay valid until one of these events, each of which drops them (WK-2):
   still seen after its retention has ended.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Callable, Collection, Container
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 import msgspec
 
@@ -23,28 +23,25 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import SUPERSEDED, RunRow
-from fusee.engine.runs.run_index import IndexMiss, NothingStored, StoredRun
+from fusee.engine.runs.run_index import Due, IndexMiss, NothingStored, StoredRun
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import Status
-from fusee.wire.worker_messages import ListActive, ListDue, LookUp, LookUpFailed
+from fusee.wire.worker_messages import (
+    ActiveRuns,
+    DueRuns,
+    Found,
+    IdState,
+    ListActive,
+    ListDue,
+    LookUp,
+    LookUpFailed,
+    RunData,
+    Surveyed,
+    ToServer,
+)
+lazy from fusee.worker.link import ServerLink
 
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable, Collection, Container
-
-    from fusee.engine.runs.run_index import Due
-    from fusee.wire.worker_messages import (
-        ActiveRuns,
-        DueRuns,
-        Found,
-        IdState,
-        RunData,
-        Surveyed,
-        ToServer,
-    )
-    from fusee.worker.link import ServerLink
-
-    Then = Callable[[], object]
+type Then = Callable[[], object]
 
 LOGGER = logger("fusee.worker")
 KEPT_S = 0.5

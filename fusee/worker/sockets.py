@@ -1,26 +1,18 @@
 """Connect to a server over a Unix socket, or over TCP with or without mutual TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from fusee.admin.socket.address import owner_address
-from fusee.base.addresses import SERVER_PORT, is_loopback, split_address
+from fusee.base.addresses import SERVER_PORT, ServerUrl, is_loopback, split_address
 from fusee.base.errors import ConfigError
 from fusee.io.host import fork
 from fusee.io.net.tls import Tls, TlsFiles, names_of
-from fusee.runtime.config import tls_files_of
+from fusee.runtime.config import WorkerConfig, tls_files_of
 from fusee.wire.certificate_roles import check_server_certificate
-from fusee.worker.transport import ConnectFailed
-
-if TYPE_CHECKING:
-    from fusee.base.addresses import ServerUrl
-    from fusee.runtime.config import WorkerConfig
-    from fusee.worker.transport import Receiver
+from fusee.worker.transport import ConnectFailed, Receiver
 
 
 class SocketConnector:

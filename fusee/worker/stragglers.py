@@ -8,13 +8,11 @@
 of the owner. One worker is on both sides if the shard comes back to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -29,7 +27,7 @@ from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.runs.run_state import AttemptState, Awaited, Relayed, RunState
 from fusee.engine.steps.outcome_transfer import outcome_of, pending_attempts
 from fusee.engine.steps.stragglers import await_straggler, drop_straggler
-from fusee.wire.calls import StepOutcome
+from fusee.wire.calls import StepAttempt, StepOutcome
 from fusee.wire.worker_messages import (
     STRAGGLERS_MAX,
     Borrow,
@@ -39,17 +37,12 @@ from fusee.wire.worker_messages import (
     StragglersEnded,
 )
 from fusee.worker.router import PartlySent
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
-
-    from fusee.engine.core import Core
-    from fusee.engine.program import OpResult
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.runner import StepRunner
-    from fusee.record.kinds import AttemptFailed
-    from fusee.wire.calls import StepAttempt
-    from fusee.worker.link import ServerLink
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import OpResult
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.record.kinds import AttemptFailed
+lazy from fusee.worker.link import ServerLink
 
 LOGGER = logger("fusee.worker")
 RETRY_S = 0.05

@@ -1,11 +1,7 @@
 """The interface between a worker and its connections. `sockets` implements it for real ones."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
+from typing import Protocol
 
 
 class ConnectFailed(Exception):

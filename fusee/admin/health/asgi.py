@@ -6,18 +6,13 @@ It runs on the application's event loop, so a blocked loop shows only as a timeo
 The port of `fusee.admin.health.server` has its own thread and can report a blocked loop.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Awaitable, Callable, MutableMapping
+from typing import Any
 
 from fusee.admin.health.pages import METHODS, WRONG_METHOD, page_of, text_page
+lazy from fusee.admin.health.checks import Vitals
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, MutableMapping
-
-    from fusee.admin.health.checks import Vitals
-
-    Message = MutableMapping[str, Any]
+type Message = MutableMapping[str, Any]
 
 
 class HealthApp:

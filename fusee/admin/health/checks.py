@@ -5,11 +5,9 @@ checks. A failed probe gets the process restarted or its traffic withdrawn, so e
 only the checks whose problems that action can fix (HC-1 to HC-5, docs/internals/operators.md).
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -18,10 +16,6 @@ from fusee.base.deploy_verdict import DeployVerdict
 from fusee.base.limits import LAG_SAMPLES_MAX
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
 
 LOOP_SILENT_MS_MAX = 5_000.0
 """The liveness probe fails if the application's event loop is unresponsive for longer."""

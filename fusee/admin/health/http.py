@@ -4,18 +4,12 @@ Anything else is refused with an error status. The parser never guesses, so this
 front of it cannot read the same bytes as different requests.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
-from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.health.pages import METHODS, WRONG_METHOD
-
-if TYPE_CHECKING:
-    from fusee.admin.health.pages import Page
+from fusee.admin.health.pages import METHODS, WRONG_METHOD, Page
 
 HEAD_BYTES_MAX = 8 * 1024
 HEAD_END = b"\r\n\r\n"

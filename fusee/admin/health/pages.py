@@ -7,20 +7,22 @@ For example, `page_of("readyz", "exclude=lag", vitals)` may return status 503 wi
     [+]lag excluded: ok
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from typing import Any
 from urllib.parse import parse_qsl
 
 import msgspec
 
-from fusee.admin.health.checks import PROBES, Check, ProbeOptions, examine, passes
+from fusee.admin.health.checks import (
+    PROBES,
+    Check,
+    CheckResult,
+    ProbeOptions,
+    Vitals,
+    examine,
+    passes,
+)
 from fusee.base.version import __version__
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.admin.health.checks import CheckResult, Vitals
 
 STATUS = "status"
 """The page that reports every check. Its HTTP status is always 200."""

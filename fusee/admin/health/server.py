@@ -4,12 +4,10 @@ The thread keeps answering while the application's loop is blocked or the disk i
 when the probes matter. It only reads values that other threads publish, and never waits for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
@@ -22,11 +20,7 @@ from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.acceptor import ProtocolServer
 from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.loop.host_support import new_thread_loop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.admin.health.checks import Vitals
+lazy from fusee.admin.health.checks import Vitals
 
 SAMPLE_S = 1.0
 """How often the engine is sampled without a request, to learn when a lag or a stall began."""

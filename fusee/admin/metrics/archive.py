@@ -1,16 +1,10 @@
 """The metrics of an engine's backup. An engine without one reports only whether it is paused."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.admin.metrics.replica import Metric, Read, Samples
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.admin.health.checks import Vitals
-    from fusee.base.measurements import ArchiveMeasurements
+lazy from fusee.admin.health.checks import Vitals
+lazy from fusee.base.measurements import ArchiveMeasurements
 
 
 def _number(read: Callable[[ArchiveMeasurements], float | None]) -> Read:

@@ -3,13 +3,16 @@
 The default registry of prometheus-client belongs to the application, and is not used.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from itertools import accumulate
-from typing import TYPE_CHECKING
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    Metric,
+)
 from prometheus_client.registry import Collector
 
 from fusee.admin.metrics.archive import ARCHIVE_METRICS
@@ -17,14 +20,8 @@ from fusee.admin.metrics.problems import PROBLEM_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 from fusee.admin.metrics.workers import WORKER_METRICS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from prometheus_client.core import Metric
-
-    from fusee.admin.health.checks import Vitals
-    from fusee.base.measurements import Histogram
+lazy from fusee.admin.health.checks import Vitals
+lazy from fusee.base.measurements import Histogram
 
 MEDIA_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _FAMILIES = {"counter": CounterMetricFamily, "gauge": GaugeMetricFamily}

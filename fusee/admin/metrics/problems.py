@@ -4,11 +4,9 @@ The command asks all replicas, while a scrape reads one. So each replica exports
 it can see: its own, and those of its peers as far as its connections show them.
 """
 
-from __future__ import annotations
+from collections.abc import Iterator
 
-from typing import TYPE_CHECKING
-
-from fusee.admin.health.checks import Check, EngineStage, holds
+from fusee.admin.health.checks import Check, EngineStage, Vitals, holds
 from fusee.admin.metrics.replica import Metric, Samples, flags_of_backup, has_primary
 from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
@@ -17,13 +15,7 @@ from fusee.admin.status.peer_reports import is_silent
 from fusee.admin.status.problems import EngineFacts, problems_of
 from fusee.base.deploy_verdict import DeployRank, rank_of
 from fusee.vr.quorum import quorum_size
-from fusee.vr.status import Condition
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.admin.health.checks import Vitals
-    from fusee.vr.status import NodeStatus, PeerStatus
+from fusee.vr.status import Condition, NodeStatus, PeerStatus
 
 NOT_EXPORTED = (ReasonCode.TWO_PRIMARIES,)
 """No single replica can see this. Its alert compares the views of all that claim to be primary."""

@@ -7,8 +7,6 @@ An unknown value has no sample, because a 0 would spoil a `min` (MX-2). Each lab
 of values (MX-3). Never rename a metric: users' alerts and dashboards depend on the names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Literal
 

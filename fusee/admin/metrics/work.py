@@ -6,30 +6,28 @@ The rules of `fusee.admin.metrics.replica` apply here too. A histogram whose hel
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, TypeVar, get_args
+from typing import TypeVar, get_args
 
 import msgspec
 
 from fusee.admin.metrics.replica import Metric, Samples
-from fusee.base.measurements import ATTEMPT_RANGES, OTHER_WORKFLOW
+from fusee.base.measurements import (
+    ATTEMPT_RANGES,
+    OTHER_WORKFLOW,
+    DiskUsage,
+    Histogram,
+    LimitUsage,
+    Measurements,
+    OutboxUsage,
+    PeerTraffic,
+    QueueUsage,
+)
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.record.schedules import START_FAILED, STARTED, MissReason
 from fusee.vr.messages import AnyMessage
-
-if TYPE_CHECKING:
-    from collections import Counter
-
-    from fusee.admin.health.checks import Vitals
-    from fusee.base.measurements import (
-        DiskUsage,
-        Histogram,
-        LimitUsage,
-        Measurements,
-        OutboxUsage,
-        PeerTraffic,
-        QueueUsage,
-    )
+lazy from fusee.admin.health.checks import Vitals
 
 T = TypeVar("T")
 Labelled = Mapping[tuple[str, ...], T]

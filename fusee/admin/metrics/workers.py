@@ -1,17 +1,11 @@
 """The metrics of a server's workers and leases. Only a server that is the primary has them."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.admin.metrics.replica import Metric, Read, Samples
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.admin.health.checks import Vitals
-    from fusee.base.worker_report import WorkerReport
+lazy from fusee.admin.health.checks import Vitals
+lazy from fusee.base.worker_report import WorkerReport
 
 
 def _of_report(read: Callable[[WorkerReport], Samples]) -> Read:

@@ -5,33 +5,28 @@ a member when the group commits the change. Each step is idempotent, so the comm
 interrupted anywhere and repeated.
 """
 
-from __future__ import annotations
+from collections.abc import Awaitable, Callable, Sequence
 
-from typing import TYPE_CHECKING
-
-from fusee.admin.status.group_view import WRONG_KEYS
+from fusee.admin.status.group_view import WRONG_KEYS, GroupView, ReplicaView
 from fusee.base.replica_settings import is_of_server, mode_of
 from fusee.log.superblock import Member
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from fusee.wire.admin_messages import (
+    Answer,
     BecomeLearner,
     GroupCreated,
+    Question,
     Replaced,
     ReplicaCondition,
     RequestRefusal,
     RequestRefusalReason,
     Reserve,
     Reserved,
+    StatusReply,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.wire.admin_messages import Answer, Question, StatusReply
-
-    Ask = Callable[[Question], Awaitable[Answer]]
-    """Sends a request to the new replica."""
+type Ask = Callable[[Question], Awaitable[Answer]]
+"""Sends a request to the new replica."""
 
 _RETRIED = (RequestRefusalReason.NOT_LEADING, RequestRefusalReason.OTHER_EPOCH)
 """Refusals after which the command polls the group and retries."""

@@ -4,20 +4,18 @@ A failover is identified by the view that it ends. A view ends only once, so rep
 requests all see the same outcome: the first later view that has a quorum (AD-6).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
-from fusee.admin.status.candidates import candidates_of
-from fusee.admin.status.group_view import ReasonCode, ReplicaRole
+from fusee.admin.status.candidates import Candidate, candidates_of
+from fusee.admin.status.group_view import (
+    GroupView,
+    PrimaryInfo,
+    ReasonCode,
+    ReplicaRole,
+    ReplicaView,
+)
 from fusee.admin.status.problems import remedy_of
 from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from fusee.admin.status.candidates import Candidate
-    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 
 class FailoverRefused(Exception):

@@ -4,19 +4,13 @@ A group grows from one member to three, or from three to five. Both replicas joi
 group always has an odd number of members.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.admin.plans.add_learners import CannotJoin, check_new, check_unique, joined_as
 from fusee.vr.quorum import GROUP_SIZES
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.admin.status.group_view import GroupView
-    from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import StatusReply
+lazy from fusee.admin.status.group_view import GroupView
+lazy from fusee.log.superblock import Member
+lazy from fusee.wire.admin_messages import StatusReply
 
 
 def members_since(view: GroupView, new: Sequence[StatusReply]) -> tuple[Member, ...]:

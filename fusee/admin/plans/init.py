@@ -7,35 +7,30 @@ it reads the group's ID and the assigned slots from the replicas' replies.
 The caller supplies the function that sends requests, so this module does no I/O.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 import msgspec
 
-from fusee.admin.status.replies import Reply
+from fusee.admin.status.replies import PollResult, Reply
 from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.replica_settings import mode_of
 from fusee.log.superblock import Member
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from fusee.wire.admin_messages import (
+    Answer,
     CreateGroup,
     GroupCreated,
+    Question,
     ReplicaCondition,
     RequestRefusal,
     Reserve,
     Reserved,
+    StatusReply,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
-
-    from fusee.admin.status.replies import PollResult
-    from fusee.wire.admin_messages import Answer, Question, StatusReply
-
-    Ask = Callable[[str, Question], Awaitable[Answer]]
-    """Sends a request to the replica at an address."""
+type Ask = Callable[[str, Question], Awaitable[Answer]]
+"""Sends a request to the replica at an address."""
 
 
 class InitRefused(Exception):

@@ -4,25 +4,17 @@ The choice depends on one poll alone, so the command keeps no state and may be i
 Each change is one that the group's own quorum commits, so none can lose data (AD-25).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Collection, Mapping, Sequence
+from typing import Literal
 
 import msgspec
 
 from fusee.admin.plans.add_learners import CannotJoin
 from fusee.admin.plans.shrink import SIZE_AFTER, check_size, check_staying
-from fusee.admin.status.group_view import NON_VOTING, RESERVED, SET_BACK
-from fusee.admin.status.replies import Reply
+from fusee.admin.status.group_view import NON_VOTING, RESERVED, SET_BACK, GroupView
+from fusee.admin.status.replies import PollResult, Reply
 from fusee.base.addresses import split_address
-from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
-    from fusee.admin.status.group_view import GroupView
-    from fusee.admin.status.replies import PollResult
-    from fusee.wire.admin_messages import StatusReply
+from fusee.wire.admin_messages import ReplicaCondition, StatusReply
 
 
 class Change(msgspec.Struct, frozen=True):

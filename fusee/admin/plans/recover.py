@@ -5,24 +5,16 @@ group is not repaired: its newest log becomes the log of a new group (L-4). Reco
 refused if the old group could still form a quorum, or if a running replica has a newer log (L-6).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
 from fusee.admin.status.group_view import NON_VOTING
-from fusee.admin.status.replies import NoReply, PollFailure, Reply
-from fusee.log.superblock import Role
+from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
+from fusee.log.superblock import Member, Role, Superblock
 from fusee.vr.quorum import quorum_size
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-
-    from fusee.admin.status.replies import PollResult
-    from fusee.io.wal.read_only import ReadOnlyLog
-    from fusee.log.superblock import Member, Superblock
-    from fusee.wire.admin_messages import StatusReply
+lazy from fusee.io.wal.read_only import ReadOnlyLog
+lazy from fusee.wire.admin_messages import StatusReply
 
 _SILENT = (PollFailure.CONNECTION_REFUSED, PollFailure.NO_ANSWER, PollFailure.NO_ROUTE)
 """The poll failures that suggest that no replica is running at an address."""

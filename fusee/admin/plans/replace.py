@@ -1,17 +1,10 @@
 """Check whether a blank replica may replace a member."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.admin.plans.add_learners import CannotJoin, check_new, check_unique, joined_as
-from fusee.admin.status.group_view import CUT_OFF, NON_VOTING, ReplicaRole
+from fusee.admin.status.group_view import CUT_OFF, NON_VOTING, GroupView, ReplicaRole, ReplicaView
 from fusee.admin.status.members import largest_connected_set
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import StatusReply
+lazy from fusee.log.superblock import Member
+lazy from fusee.wire.admin_messages import StatusReply
 
 
 def successor_of(view: GroupView, name: str, new: StatusReply) -> Member | None:

@@ -4,20 +4,13 @@ A member is its directory, wherever that runs (M-10). The group records a new ad
 directory answers there, is configured with it, and runs nowhere else (L-9).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from fusee.admin.plans.add_learners import CannotJoin
-from fusee.admin.status.replies import NoReply, Reply
+from fusee.admin.status.replies import NoReply, PollResult, Reply
 from fusee.base.addresses import split_address
 from fusee.log.superblock import Member
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.admin.status.replies import PollResult
+lazy from fusee.admin.status.group_view import GroupView, ReplicaView
 
 
 def table_of(view: GroupView) -> tuple[Member, ...]:

@@ -4,21 +4,13 @@ A view change stops at such a batch and waits for an operator (V-14). The operat
 which batch it is, what each member reports about it, and which absent members may still hold it.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
-from fusee.admin.status.group_view import NON_VOTING
-from fusee.admin.status.replies import Reply
+from fusee.admin.status.group_view import NON_VOTING, GroupView, ReplicaView
+from fusee.admin.status.replies import PollResult, Reply
 from fusee.wire.admin_messages import GiveUp
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.admin.status.replies import PollResult
 
 
 class CannotDecide(Exception):

@@ -1,13 +1,7 @@
 """Determine which format level a group can commit, and what prevents it (K-4). Does no I/O."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.worker_report import session_obstacles
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView
+lazy from fusee.admin.status.group_view import GroupView
 
 
 def target_level(view: GroupView) -> int:

@@ -8,19 +8,14 @@ Only the holder of the directory's lock binds the socket. An existing socket the
 dead process, and is replaced.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket
 import stat
 import sys
+from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-    from pathlib import Path
+lazy from pathlib import Path
 
 SOCKET_FILE = "owner.sock"
 _BACKLOG = 128

@@ -1,20 +1,15 @@
 """A blocking client for the admin socket of another process."""
 
-from __future__ import annotations
-
 import socket
 import time
-from typing import TYPE_CHECKING
+from types import TracebackType
+from typing import Self
+lazy from pathlib import Path
 
 from fusee.admin.messages import Answer, Request, decode_answer, encode_message
 from fusee.admin.socket.address import SOCKET_FILE, owner_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
-
-if TYPE_CHECKING:
-    from pathlib import Path
-    from types import TracebackType
-    from typing import Self
 
 _READ_BYTES = 256 * 1024
 _CONNECT_AGAIN_S = 0.01

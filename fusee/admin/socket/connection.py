@@ -1,22 +1,15 @@
 """One client's connection to the admin socket: its frames, requests and deadlines."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+lazy import socket
 
 from msgspec.structs import replace
 
-from fusee.admin.handler import answer_request, encode_answer
+from fusee.admin.handler import AdminTarget, answer_request, encode_answer
 from fusee.admin.messages import Answer, OwnerInfo, Refusal, RefusalKind, Request, decode_request
 from fusee.admin.socket.address import SOCKET_FILE
 from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_parts
-
-if TYPE_CHECKING:
-    import socket
-
-    from fusee.admin.handler import AdminTarget
-    from fusee.io.net.refusal_counter import RefusalCounter
+lazy from fusee.io.net.refusal_counter import RefusalCounter
 
 _READ_BYTES = 64 * 1024
 

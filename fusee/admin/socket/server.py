@@ -8,13 +8,12 @@ Shutdown has two steps, because the socket must be gone before the directory's l
 `shut` removes the socket at once, and `close` then waits a bounded time for open connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.admin.socket.address import SOCKET_FILE, bind_owner, unbind_owner
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
@@ -22,12 +21,8 @@ from fusee.base.logging import logger
 from fusee.io.host import fork
 from fusee.io.net.acceptor import Acceptor
 from fusee.io.net.refusal_counter import RefusalCounter
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.admin.handler import AdminTarget
+lazy from fusee.admin.handler import AdminTarget
+lazy from fusee.admin.socket.connection import AdminConnection
 
 LOGGER = logger("fusee.admin")
 IDLE_S = 30.0
@@ -133,8 +128,6 @@ class AdminServer:
 
     async def _serve(self, connection: socket.socket) -> None:
         """Answer one connection's requests, one after the other."""
-        from fusee.admin.socket.connection import AdminConnection  # A late import (LI-1).
-
         task = asyncio.current_task()
         assert task is not None
         client = AdminConnection(connection, self._make_target(), self.refused, self._idle_s)

@@ -1,15 +1,9 @@
 """Report workers of one server that seem to belong to different applications (SV-25)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
 
 from fusee.admin.status.group_view import Reason, ReasonCode
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.base.worker_report import WorkerInfo
+lazy from fusee.base.worker_report import WorkerInfo
 
 
 def application_problems(workers: Sequence[WorkerInfo]) -> Iterator[Reason]:

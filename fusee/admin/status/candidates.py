@@ -1,9 +1,5 @@
 """Determine which replicas could become primary, and which can be spared. Does no I/O."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 from msgspec.structs import replace
 
@@ -12,16 +8,15 @@ from fusee.admin.status.group_view import (
     FAILED_BUILD,
     NOT_LISTENING,
     WRONG_KEYS,
+    GroupView,
     ReasonCode,
     ReplicaRole,
+    ReplicaView,
     State,
 )
 from fusee.admin.status.members import largest_connected_set
 from fusee.base.deploy_verdict import rank_of
 from fusee.base.limits import WINDOW_BATCHES_MAX
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView, ReplicaView
 
 _KEY_FLAGS, _DEPLOY_FLAGS = (WRONG_KEYS, NOT_LISTENING), (CHECKING_BUILD, FAILED_BUILD)
 

@@ -4,18 +4,12 @@ Connections that are open outlive their certificates. A group may therefore go o
 the command can reach none of its quorum, and nothing is lost that a recovery could bring back.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from fusee.admin.status.group_view import Reason, ReasonCode
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.base.certificate_expiry import CertificateExpiry
-    from fusee.base.worker_report import SessionCertificate
+lazy from fusee.base.certificate_expiry import CertificateExpiry
+lazy from fusee.base.worker_report import SessionCertificate
 
 _NAMES_SHOWN = 3
 

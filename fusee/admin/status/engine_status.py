@@ -4,46 +4,47 @@ Only the commands and pages that report the state ask. A drain, a failover or a 
 because those are how an operator deploys a fix (AD-10).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.admin.messages import (
+    Answer,
     AskCount,
     AskInfo,
     AskRuns,
     CountReply,
     OwnerInfo,
+    Request,
     RunListReply,
     decode_answer,
     encode_message,
 )
-from fusee.admin.status.group_view import BLOCKED, ReplicaRole, RunCounts, State
+from fusee.admin.status.group_view import (
+    BLOCKED,
+    GroupView,
+    Reason,
+    ReplicaRole,
+    ReplicaView,
+    RunCounts,
+    State,
+)
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
 from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of, state_of
 from fusee.admin.status.replies import PollFailure
-from fusee.admin.status.schedules import failing_schedules
-from fusee.engine.reports.list_types import NO_CODE, RunPage
+from fusee.admin.status.schedules import Find, failing_schedules
+from fusee.engine.reports.list_types import NO_CODE, ListRequest, RunCount, RunPage
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
 from fusee.wire.frame import BadFrame
+lazy from fusee.io.net.tls import Tls
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.admin.messages import Answer, Request
-    from fusee.admin.status.group_view import GroupView, Reason, ReplicaView
-    from fusee.admin.status.schedules import Find
-    from fusee.engine.reports.list_types import ListRequest, RunCount
-    from fusee.io.net.tls import Tls
-
-    Count = Callable[[str], Awaitable[RunCount | None]]
-    """Counts the runs that match a query. It returns None if the engine does not count them."""
+type Count = Callable[[str], Awaitable[RunCount | None]]
+"""Counts the runs that match a query. It returns None if the engine does not count them."""
 
 BLOCKED_S = LOOP_SILENT_MS_MAX / 1000
 """A primary whose engine does not answer within this time is blocked, as for `/livez`."""

@@ -10,7 +10,7 @@ view counts (AD-1). The newest table defines the members (AD-3).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -48,13 +48,8 @@ from fusee.base.deploy_verdict import CHECKING_S
 from fusee.base.ids import OpNumber
 from fusee.base.replica_settings import mode_of
 from fusee.vr.quorum import quorum_op, quorum_size
-from fusee.wire.admin_messages import PeerReport, ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import StatusReply
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
+lazy from fusee.log.superblock import Member
 
 _JOINING_A_VIEW = ReplicaCondition.VIEW_CHANGE, ReplicaCondition.SYNCING
 _UNCHECKED_REMEDY = (

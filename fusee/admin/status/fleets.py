@@ -1,15 +1,9 @@
 """What the status says about the fleets of a server (FL-9)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
 
 from fusee.admin.status.group_view import Reason, ReasonCode
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.base.fleets import FleetInfo
+lazy from fusee.base.fleets import FleetInfo
 
 WAITING_MS_MAX = 60_000
 """An autoscaler gets this long to start a worker, before the backlog of its fleet is a problem."""

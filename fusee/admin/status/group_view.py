@@ -3,10 +3,7 @@
 A view holds the results of one poll. Older values are kept apart, with their age (AD-2).
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -14,11 +11,8 @@ from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.store_usage import StoreUsage
 from fusee.base.worker_report import WorkerReport
-from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from fusee.vr.status import NodeStatus
-    from fusee.wire.admin_messages import StatusReply
+from fusee.wire.admin_messages import ReplicaCondition, StatusReply
+lazy from fusee.vr.status import NodeStatus
 
 HAS_LOG = "has_log"
 """The flag of a blank replica whose directory holds a standalone engine's log."""

@@ -5,18 +5,12 @@ undecided. But a member that lacks it cannot join a view, and without that membe
 quorum. Only the replies of all members together show this (AD-24).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from fusee.admin.status.group_view import Reason, ReasonCode
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.wire.admin_messages import StatusReply
+lazy from fusee.wire.admin_messages import StatusReply
 
 _REMEDY = (
     "Bring back the missing replicas on their original directories, and nothing is lost. If those"

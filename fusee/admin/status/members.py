@@ -8,10 +8,8 @@ Backups need each other only after their primary fails. Until then, only the che
 connections reveals a network partition between them (AD-9).
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping, Sequence
 from itertools import combinations
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -30,17 +28,10 @@ from fusee.admin.status.group_view import (
     ReplicaView,
 )
 from fusee.admin.status.peer_reports import CUT_OFF_MS, is_silent
-from fusee.admin.status.replies import Reply
+from fusee.admin.status.replies import PollResult, Reply
 from fusee.base.limits import WINDOW_BATCHES_MAX
 from fusee.vr.clocks import APART_US_MAX
-from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.admin.status.replies import PollResult
-    from fusee.wire.admin_messages import PeerReport, StatusReply
-
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
 
 # ---------------------------------------------------------------- lag of backups
 

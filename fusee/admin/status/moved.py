@@ -4,20 +4,14 @@ A different address in a replica's configuration is no problem by itself: it may
 the recorded one. Nor is a recorded address that only this command cannot reach, as behind a tunnel.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.admin.status.replies import Reply
 from fusee.base.addresses import split_address
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.log.superblock import Member
+lazy from fusee.log.superblock import Member
 
 
 def with_moved(

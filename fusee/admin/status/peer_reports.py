@@ -4,17 +4,10 @@ A command may be slow, or behind a firewall, while the replicas reach each other
 tell a dead member from one that only this command misses (AD-26).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.vr.quorum import quorum_size
-from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.wire.admin_messages import PeerReport, StatusReply
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
 
 CUT_OFF_MS = 2_000
 """A backup that has answered no heartbeat for this long is shown as cut off."""

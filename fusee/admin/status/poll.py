@@ -5,17 +5,16 @@ for a member that its peers still hear, and only briefly for one that they have 
 address that does not answer yields a `NoReply` with the cause.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl
 import threading
 import time
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 import msgspec
 
@@ -23,7 +22,7 @@ from fusee.admin.status.peer_reports import awaited_addresses
 from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
 from fusee.base.addresses import split_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
-from fusee.io.net.tls import is_out_of_date
+from fusee.io.net.tls import Tls, is_out_of_date
 from fusee.wire.admin_messages import (
     Answer,
     GetStatus,
@@ -36,11 +35,6 @@ from fusee.wire.admin_messages import (
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal, RefusalReason
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Sequence
-
-    from fusee.io.net.tls import Tls
 
 A = TypeVar("A", bound=Answer)
 

@@ -8,9 +8,7 @@ Commands that stop a replica ignore them, because a restart is how most of them 
 docs/internals/operators.md says how to add a problem.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -25,12 +23,7 @@ from fusee.admin.status.group_view import Reason, ReasonCode, State
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
-from fusee.base.worker_report import WorkerReport
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.base.worker_report import MissingCode, StrandedSession, WorkerInfo
+from fusee.base.worker_report import MissingCode, StrandedSession, WorkerInfo, WorkerReport
 
 BACKUP_FAILING_S = 30.0
 """A backup that has failed for less than this may still recover with its next attempt."""

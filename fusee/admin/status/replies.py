@@ -1,17 +1,12 @@
 """The result of asking one replica for its status."""
 
-from __future__ import annotations
-
 from collections import Counter
+from collections.abc import Sequence
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.wire.admin_messages import StatusReply
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 class PollFailure(StrEnum):

@@ -1,23 +1,16 @@
 """Find the schedules that cannot start a run, and the code that schedules need (AD-12, AD-22)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 import msgspec
 
 from fusee.base.limits import PAGE_RUNS_MAX
-from fusee.engine.reports.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest, RunPage
 from fusee.record.schedules import SCHEDULE_WORKFLOW, SUMMARY
+lazy from fusee.record.attributes import Attributes
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable
-
-    from fusee.engine.reports.list_types import RunPage
-    from fusee.record.attributes import Attributes
-
-    Find = Callable[[ListRequest], Awaitable[RunPage | None]]
-    """Returns one page of a list, or None if the engine does not answer."""
+type Find = Callable[[ListRequest], Awaitable[RunPage | None]]
+"""Returns one page of a list, or None if the engine does not answer."""
 
 _QUERY = f"workflow = '{SCHEDULE_WORKFLOW}' AND status = 'running' ORDER BY started ASC"
 

@@ -1,22 +1,14 @@
 """Find the replicas that replicate, but could not take over with nothing lost. Does no I/O."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from fusee.admin.status.certificates import certificate_problems
-from fusee.admin.status.group_view import FAILED_BUILD, Reason, ReasonCode, ReplicaRole
+from fusee.admin.status.group_view import FAILED_BUILD, Reason, ReasonCode, ReplicaRole, ReplicaView
 from fusee.admin.status.problems import deploy_problems, remedy_of
-from fusee.base.replica_settings import differing_keys
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from fusee.admin.status.group_view import ReplicaView
-    from fusee.admin.status.replies import Reply
-    from fusee.base.replica_settings import ReplicaSettings
+from fusee.base.replica_settings import ReplicaSettings, differing_keys
+lazy from fusee.admin.status.replies import Reply
 
 
 def takeover_problems(

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from fusee.wire.admin_messages import ViewBegun
+lazy from fusee.wire.admin_messages import ViewBegun
 
 _FOLLOWED = "others"
 """The cause of a view on a replica that only followed the others."""

@@ -1,7 +1,5 @@
 """The diagnostics about clients' calls, messages between runs, and schedules."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import ALL, PYTHON, Diagnostic
 
 ENTRIES = (

@@ -1,8 +1,6 @@
 """All diagnostics, by the subjects under which the manual lists them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from fusee.base.diagnostics import (
     calls,
@@ -17,9 +15,7 @@ from fusee.base.diagnostics import (
     typescript,
     workflows,
 )
-
-if TYPE_CHECKING:
-    from fusee.base.diagnostics.entry import Diagnostic
+lazy from fusee.base.diagnostics.entry import Diagnostic
 
 SUBJECTS: Final[dict[str, tuple[Diagnostic, ...]]] = {
     "Workflow code": workflows.ENTRIES,

@@ -1,7 +1,5 @@
 """The diagnostics for programs on which two releases disagree."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import ALL, PYTHON, Diagnostic
 
 ENTRIES: tuple[Diagnostic, ...] = (

@@ -1,7 +1,5 @@
 """An entry of the catalogue, and one occurrence of it."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal, get_args
 
 import msgspec

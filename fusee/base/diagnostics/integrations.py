@@ -1,7 +1,5 @@
 """The diagnostics about the application's database, and about agents."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import PYTHON, Diagnostic
 
 ENTRIES = (

@@ -1,7 +1,5 @@
 """The diagnostics about disks, networks, clocks, groups, servers and backups."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import Diagnostic
 
 ENTRIES = (

@@ -1,7 +1,5 @@
 """What the settings `strict` and `diagnostics` make of each code."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -10,19 +8,16 @@ from msgspec.structs import replace
 
 from fusee.base.diagnostics.entry import Action, Diagnostic, Finding
 from fusee.base.run_rules import RunRules
+lazy from fusee.base.diagnostics.catalogue import CATALOGUE
 
 
 def entry_of(code: str) -> Diagnostic:
     """Return the entry of a code. One that only a newer SDK knows is a plain warning."""
-    from fusee.base.diagnostics.catalogue import CATALOGUE  # A late import (LI-1).
-
     return CATALOGUE.get(code) or Diagnostic(code, "", "", per="workflow")
 
 
 def check_code(code: object) -> str:
     """Return a code that a user has given. Raises `ValueError` unless the catalogue has it."""
-    from fusee.base.diagnostics.catalogue import CATALOGUE  # A late import (LI-1).
-
     if isinstance(code, str) and code in CATALOGUE:
         return code
     from difflib import get_close_matches  # Only a mistake needs it.

@@ -1,7 +1,5 @@
 """The diagnostics about settings, definitions and the machine."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import Diagnostic
 
 ENTRIES = (

@@ -1,7 +1,5 @@
 """The diagnostics about steps, their limits and the queues of their runs."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import ALL, HOSTED, PYTHON, Diagnostic
 
 ENTRIES = (

@@ -4,10 +4,9 @@ Any thread may report, and so may a finalizer, so there is no lock. Each change 
 a dictionary. At worst, a race loses a count or logs a line twice.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
-from typing import TYPE_CHECKING, Annotated, Final
+from collections.abc import Callable, Iterable
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
@@ -16,9 +15,6 @@ from msgspec.structs import replace
 from fusee.base.diagnostics.entry import ERROR, WARNING, Code, Diagnostic, Finding
 from fusee.base.diagnostics.policy import Policy, entry_of
 from fusee.base.durations import HOUR_US, LATEST_US
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 SUBJECTS_MAX: Final = 10_000
 """For each code. The subject that was logged longest ago is forgotten first."""

@@ -1,7 +1,5 @@
 """The diagnostics that the TypeScript SDK has besides those of all languages."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import Diagnostic
 
 ENTRIES = (

@@ -1,7 +1,5 @@
 """The diagnostics about workflow code, in any language."""
 
-from __future__ import annotations
-
 from fusee.base.diagnostics.entry import ALL, HOSTED, PYTHON, Diagnostic
 
 ENTRIES = (

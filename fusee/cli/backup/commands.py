@@ -1,7 +1,5 @@
 """`fusee backup`: the command group, and `fusee backup resume`."""
 
-from __future__ import annotations
-
 import click
 
 from fusee.api.requests import EndRestorePauseRequest

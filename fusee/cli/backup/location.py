@@ -1,7 +1,5 @@
 """Find the archive that a command reads: from its options, or from the configuration."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from dataclasses import dataclass, replace

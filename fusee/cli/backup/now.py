@@ -1,7 +1,5 @@
 """`fusee backup now`: upload a base and the log, and wait until both are in the object store."""
 
-from __future__ import annotations
-
 import time
 
 import click

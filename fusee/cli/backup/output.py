@@ -1,18 +1,13 @@
 """Formatting that the backup commands share."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from fusee.base.durations import instant
 from fusee.base.limits import KIB, MIB
 from fusee.cli.output import JSON, TSV, print_json, print_tsv
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def print_fields(output: str, fields: Mapping[str, object], text: str) -> None:

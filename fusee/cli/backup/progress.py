@@ -1,17 +1,13 @@
 """Progress bars on stderr. Where that is not a terminal, each stage prints one line instead."""
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from fusee.archive.progress import Progress
+lazy from fusee.archive.progress import Progress
 
 
 @contextmanager

@@ -1,7 +1,5 @@
 """`fusee backup restore`: create a data directory from the backup."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from pathlib import Path

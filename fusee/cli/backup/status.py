@@ -1,9 +1,6 @@
 """`fusee backup status`: what can be restored, and whether the engine keeps its backup current."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -17,10 +14,8 @@ from fusee.cli.output import print_note, print_warning
 from fusee.cli.suggestions import with_target
 from fusee.cli.target.caller import Target, target_options
 from fusee.runtime.config import BackupConfig
-
-if TYPE_CHECKING:
-    from fusee.api.archive_report import ArchiveReport
-    from fusee.archive.head import Head
+lazy from fusee.api.archive_report import ArchiveReport
+lazy from fusee.archive.head import Head
 
 LAG_S_MAX = 300.0
 """A larger lag needs attention, as in the alert FuseeBackupStale."""

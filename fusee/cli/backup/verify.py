@@ -1,11 +1,8 @@
 """`fusee backup verify`: prove that the backup can be restored."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -22,9 +19,7 @@ from fusee.cli.options import optional_dir_option, output_option
 from fusee.cli.output import print_warning
 from fusee.cli.target.caller import Target
 from fusee.offline.directory import read_superblock
-
-if TYPE_CHECKING:
-    from fusee.archive.layout import Archive
+lazy from fusee.archive.layout import Archive
 
 ENGINE_WAIT_S = 5.0
 

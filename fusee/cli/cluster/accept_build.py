@@ -1,11 +1,11 @@
 """`fusee cluster accept-build`: let a build serve although it fails its deploy check (DC-11)."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
+lazy from pathlib import Path
 
 import click
 
@@ -27,12 +27,7 @@ from fusee.cli.target.group import (
 )
 from fusee.io.host.environment import Environment
 from fusee.replay.deploy_files import ACCEPTED_FILE, DeployFiles
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
+lazy from fusee.admin.status.group_view import GroupView, ReplicaView
 
 
 def _or_standalone(command: Callable[..., None]) -> Callable[..., None]:

@@ -1,7 +1,5 @@
 """`fusee cluster`: the command group, and `certs` and `new-id`, which contact no replica."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

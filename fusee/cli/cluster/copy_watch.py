@@ -7,10 +7,9 @@ A replica of an earlier release may report no progress. A group that has one nee
 `--timeout`.
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Coroutine, Iterable, Sequence
+from typing import Any, TypeVar
 
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.replies import Reply
@@ -18,13 +17,8 @@ from fusee.base.copy_progress import CopyPhase, CopyProgress
 from fusee.cli.cluster.handover import note
 from fusee.cli.output import visible
 from fusee.cli.seed_options import is_on_command_line
-from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine, Iterable, Sequence
-
-    from fusee.cli.target.group import GroupTarget
-    from fusee.wire.admin_messages import StatusReply
+from fusee.wire.admin_messages import ReplicaCondition, StatusReply
+lazy from fusee.cli.target.group import GroupTarget
 
 T = TypeVar("T")
 STALL_S = 60.0

@@ -1,10 +1,7 @@
 """`fusee cluster correct-time`: return an engine whose time is ahead to the time of its clocks."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,9 +15,9 @@ from fusee.cli.options import output_option, reason_option
 from fusee.cli.output import print_note, print_warning, timestamp
 from fusee.cli.suggestions import with_target
 from fusee.cli.target.caller import Target, target_options
-
-if TYPE_CHECKING:
-    from fusee.api.clock_report import ClockReport
+lazy from fusee.api.clock_report import ClockReport
+lazy from fusee.cli.schedule.calls import call
+lazy from fusee.client.schedules import ScheduleClient
 
 APART_US_MAX = 60_000_000
 """The command refuses if the engine's clock is further than this from that of its own machine."""
@@ -99,9 +96,6 @@ def _old_clock_note(report: ClockReport) -> str:
 
 def _replan_schedules(target: Target) -> list[str]:
     """Have each schedule work out its next time again, and return what has failed (TM-8)."""
-    from fusee.cli.schedule.calls import call  # The other cluster commands need neither.
-    from fusee.client.schedules import ScheduleClient
-
     failed: list[str] = []
     for row in call(target, ScheduleClient.rows):
         if not row.is_paused:

@@ -1,22 +1,21 @@
 """`fusee cluster decide`: let an operator drop a batch that no replica can read."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
 from fusee.admin.plans.unreadable_batch import (
     CannotDecide,
+    DecisionOutcome,
+    UnreadableBatch,
     find_unreadable_batch,
     outcome_of,
     question_of,
 )
-from fusee.admin.status.group_view import ReasonCode
+from fusee.admin.status.group_view import GroupView, ReasonCode
 from fusee.admin.status.poll import NoAnswer
 from fusee.cli.cluster.handover import operator_name
 from fusee.cli.cluster.recover_backup import end_of_backup
@@ -25,10 +24,6 @@ from fusee.cli.host_config import config_defaults
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json, print_warning
 from fusee.cli.target.group import GroupTarget, group_options, require_initialised
-
-if TYPE_CHECKING:
-    from fusee.admin.plans.unreadable_batch import DecisionOutcome, UnreadableBatch
-    from fusee.admin.status.group_view import GroupView
 
 POLL_S = 0.05
 

@@ -1,16 +1,19 @@
 """`fusee cluster failover`: make another replica the primary, and wait until it is."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time
 from contextlib import redirect_stdout
-from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.failover import FailoverRefused, lines_of, plan_failover, view_change_targets
+from fusee.admin.plans.failover import (
+    FailoverPlan,
+    FailoverRefused,
+    lines_of,
+    plan_failover,
+    view_change_targets,
+)
 from fusee.admin.status.candidates import candidates_of
 from fusee.cli.cluster.handover import (
     cut_off_rows,
@@ -29,11 +32,8 @@ from fusee.cli.target.group import (
     require_initialised,
     unknown_replica_failure,
 )
-
-if TYPE_CHECKING:
-    from fusee.admin.plans.failover import FailoverPlan
-    from fusee.admin.status.group_view import GroupView, PrimaryInfo
-    from fusee.wire.admin_messages import InterruptedStep
+lazy from fusee.admin.status.group_view import GroupView, PrimaryInfo
+lazy from fusee.wire.admin_messages import InterruptedStep
 
 
 @click.command("failover")

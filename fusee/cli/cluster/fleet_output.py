@@ -1,18 +1,12 @@
 """Format the fleets of a server for `fusee cluster status` and `fusee fleet list`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import click
 
 from fusee.admin.status.fleets import notes_on
 from fusee.cli.output import print_table, print_tsv, visible
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.base.fleets import FleetInfo
+lazy from fusee.base.fleets import FleetInfo
 
 COLUMNS = ("FLEET", "WORKERS", "OPEN", "BACKLOG", "BUILDS", "WORKFLOWS")
 WORKFLOWS_SHOWN = 4

@@ -1,10 +1,7 @@
 """`fusee cluster grow`: add two replicas to a running group of one or three."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
@@ -34,10 +31,8 @@ from fusee.cli.target.group import (
     require_initialised,
 )
 from fusee.wire.admin_messages import Grow
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView
-    from fusee.log.superblock import Member
+lazy from fusee.admin.status.group_view import GroupView
+lazy from fusee.log.superblock import Member
 
 
 @click.command("grow")

@@ -1,41 +1,33 @@
 """Request a handover and wait for the new primary. `failover` and `drain` use this."""
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import os
 import socket
 import time
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.failover import outcome_of
+from fusee.admin.plans.failover import FailoverPlan, outcome_of
 from fusee.admin.status.poll import NoAnswer
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import Seconds, waiting_option
 from fusee.cli.output import visible
-from fusee.cli.target.group import failure_of_call
+from fusee.cli.target.group import GroupTarget, failure_of_call
 from fusee.wire.admin_messages import (
     GRACE_MS_MAX,
     Drain,
     HandOver,
+    InterruptedStep,
     LeaveView,
     OperationStarted,
     RequestRefusal,
 )
 from fusee.wire.hello import TEXT_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.admin.plans.failover import FailoverPlan
-    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
-    from fusee.cli.target.group import GroupTarget
-    from fusee.wire.admin_messages import InterruptedStep
+lazy from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 _POLL_S = 0.01
 

@@ -1,28 +1,20 @@
 """Add learners to a group and wait until they are members. Other changes of members wait alike."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of
 from fusee.admin.status.poll import NoAnswer
-from fusee.cli.cluster.copy_watch import TIMEOUT_HELP
+from fusee.cli.cluster.copy_watch import TIMEOUT_HELP, CopyWatch
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import waiting_option
-from fusee.wire.admin_messages import GetStatus, StatusReply
+from fusee.wire.admin_messages import EpochChange, GetStatus, StatusReply
+lazy from fusee.admin.status.group_view import GroupView
+lazy from fusee.cli.cluster.grace import StepGrace
+lazy from fusee.cli.target.group import GroupTarget
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.admin.status.group_view import GroupView
-    from fusee.cli.cluster.copy_watch import CopyWatch
-    from fusee.cli.cluster.grace import StepGrace
-    from fusee.cli.target.group import GroupTarget
-    from fusee.wire.admin_messages import EpochChange
-
-    RequestBuilder = Callable[[GroupView, int], EpochChange]
-    """Builds the request to the primary from the group's state and a timeout in milliseconds."""
+type RequestBuilder = Callable[[GroupView, int], EpochChange]
+"""Builds the request to the primary from the group's state and a timeout in milliseconds."""
 
 POLL_S = 0.05
 DISK_S = 5.0

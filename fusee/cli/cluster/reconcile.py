@@ -1,9 +1,7 @@
 """`fusee cluster reconcile`: grow, shrink or replace until the group has the wanted members."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 import click
 from msgspec.structs import asdict, replace
@@ -24,11 +22,7 @@ from fusee.cli.output import JSON, print_json, visible
 from fusee.cli.seed_options import addresses_of, parse_named_addresses
 from fusee.cli.target.group import GroupTarget, seeded_options, unreachable_failure
 from fusee.vr.quorum import GROUP_SIZES
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.admin.status.group_view import GroupView
+lazy from fusee.admin.status.group_view import GroupView
 
 POLL_S = 0.25
 

@@ -6,20 +6,19 @@ A damaged batch is taken from another directory. If none has it, the recovered l
 batch, and the command says so.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from msgspec.structs import replace
 
-from fusee.admin.plans.recover import CannotRecover, plan_recovery
-from fusee.base.clock_corrections import NO_CORRECTIONS
+from fusee.admin.plans.recover import CannotRecover, RecoveryPlan, plan_recovery
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.recover_backup import BackupComparison, compare_with_backup
 from fusee.cli.cluster.status_output import time_of
@@ -45,13 +44,7 @@ from fusee.offline.corrections import find_corrections
 from fusee.offline.directory import closed_directory
 from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig.members import is_replaced
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.admin.plans.recover import RecoveryPlan
-    from fusee.admin.status.replies import PollResult
-    from fusee.base.clock_corrections import ClockCorrections
+lazy from fusee.admin.status.replies import PollResult
 
 _COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
 _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")

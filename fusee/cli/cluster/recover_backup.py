@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from fusee.base.errors import FuseeError
 from fusee.cli.backup.location import Location
 from fusee.cli.cluster.status_output import time_of
-
-if TYPE_CHECKING:
-    from fusee.archive.head import Position
-    from fusee.io.wal.read_only import ReadOnlyLog
-    from fusee.runtime.config import BackupConfig
+lazy from fusee.archive.head import Position
+lazy from fusee.io.wal.read_only import ReadOnlyLog
+lazy from fusee.runtime.config import BackupConfig
 
 WAIT_S: Final = 15.0
 """How long a recovery waits for the object store, whose own timeouts add up to minutes."""

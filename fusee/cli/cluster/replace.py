@@ -1,9 +1,6 @@
 """`fusee cluster replace`: give the slot of a lost replica to a replica with a new disk."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
 
 import click
 
@@ -34,10 +31,8 @@ from fusee.cli.target.group import (
     unknown_replica_failure,
 )
 from fusee.wire.admin_messages import Replace
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView
-    from fusee.log.superblock import Member
+lazy from fusee.admin.status.group_view import GroupView
+lazy from fusee.log.superblock import Member
 
 
 @click.command("replace")

@@ -1,19 +1,19 @@
 """`fusee cluster status` for a standalone engine or server, reached through its directory."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import sys
 import time
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from pathlib import Path
 
 import click
 
 from fusee.admin.messages import AskCount, AskInfo, AskRuns, OwnerInfo, Refusal
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
-from fusee.admin.status.engine_status import count_of, page_of, standalone_status
+from fusee.admin.status.engine_status import EngineStatus, count_of, page_of, standalone_status
 from fusee.cli.cluster.status_output import (
     CLEAR,
     EXITS,
@@ -39,13 +39,7 @@ from fusee.cli.cluster.worker_output import (
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
 from fusee.cli.output import JSON, TSV, print_json
 from fusee.cli.target.group import StandaloneDirectory
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-    from pathlib import Path
-
-    from fusee.admin.status.engine_status import EngineStatus
-    from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
+lazy from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
 
 
 def or_standalone(command: Callable[..., None]) -> Callable[..., None]:

@@ -1,9 +1,7 @@
 """`fusee cluster set-address`: record the new addresses of replicas that have moved."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 import click
 from msgspec.structs import replace
@@ -31,13 +29,9 @@ from fusee.cli.target.group import (
     unknown_replica_failure,
 )
 from fusee.wire.admin_messages import Redirect, RequestRefusal, SetAddresses
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.admin.status.group_view import GroupView
-    from fusee.admin.status.replies import PollResult, Reply
-    from fusee.log.superblock import Member
+lazy from fusee.admin.status.group_view import GroupView
+lazy from fusee.admin.status.replies import PollResult, Reply
+lazy from fusee.log.superblock import Member
 
 
 @click.command("set-address")

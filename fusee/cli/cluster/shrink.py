@@ -1,9 +1,6 @@
 """`fusee cluster shrink`: remove two replicas from a running group of five."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
 
 import click
 
@@ -22,9 +19,7 @@ from fusee.cli.target.group import (
     unknown_replica_failure,
 )
 from fusee.wire.admin_messages import Shrink
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView
+lazy from fusee.admin.status.group_view import GroupView
 
 
 def _parse_names(

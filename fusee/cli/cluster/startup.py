@@ -1,21 +1,15 @@
 """Wait for replicas that an operator or a script has only just started."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Sequence
 from itertools import compress
-from typing import TYPE_CHECKING
 
 import click
 
 from fusee.admin.status.poll import NoAnswer
 from fusee.admin.status.replies import PollFailure
 from fusee.wire.admin_messages import GetStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.cli.target.group import GroupTarget
+lazy from fusee.cli.target.group import GroupTarget
 
 POLL_S = 0.1
 

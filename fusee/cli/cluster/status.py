@@ -1,19 +1,18 @@
 """The read-only commands `fusee cluster status`, `members`, `history` and `check`."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import sys
 import time
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import Any
 
 import click
 
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.engine_status import with_engine_status
 from fusee.admin.status.poll import NoAnswer
-from fusee.admin.status.replies import Reply
+from fusee.admin.status.replies import PollResult, Reply
 from fusee.admin.status.view_history import changes_of
 from fusee.cli.cluster.server_status import ask_standalone, or_standalone
 from fusee.cli.cluster.status_output import (
@@ -39,12 +38,7 @@ from fusee.cli.target.group import (
     unreachable_failure,
 )
 from fusee.wire.admin_messages import GetViewHistory, ViewBegun, ViewHistoryReply
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.admin.status.replies import PollResult
+lazy from fusee.admin.status.group_view import GroupView, ReplicaView
 
 
 @click.command("status")

@@ -3,10 +3,9 @@
 A last known value ends with `?`. An unknown value is `?`, and one that does not apply is `-`.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -17,12 +16,17 @@ from fusee.admin.status.group_view import (
     SET_BACK,
     GroupView,
     LastKnown,
+    Learner,
+    PrimaryInfo,
+    Reason,
     ReasonCode,
     ReplicaRole,
+    ReplicaView,
+    RunCounts,
     State,
 )
 from fusee.admin.status.problems import ENGINE_CODES, remedy_of
-from fusee.admin.status.replies import NoReply
+from fusee.admin.status.replies import NoReply, PollResult
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.limits import MEMBERS_MAX
 from fusee.cli.backup.output import size_of
@@ -46,13 +50,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.suggestions import with_target
 from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from fusee.admin.status.group_view import Learner, PrimaryInfo, Reason, ReplicaView, RunCounts
-    from fusee.admin.status.replies import PollResult
-    from fusee.base.store_usage import StoreUsage
+lazy from fusee.base.store_usage import StoreUsage
 
 JSON_FORMAT = 1
 """The version of the JSON document of `cluster status`. Keys are only ever added."""

@@ -1,8 +1,6 @@
 """Format the workers of a server for `fusee cluster status`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -11,9 +9,7 @@ from fusee.base.deploy_verdict import DeployVerdict, rank_of
 from fusee.base.fleets import DEFAULT_FLEET
 from fusee.cli.cluster.fleet_output import print_fleets
 from fusee.cli.output import duration, print_table, print_tsv, visible
-
-if TYPE_CHECKING:
-    from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
+lazy from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
 
 COLUMNS = ("WORKER", "ADDRESS", "STATUS", "VERSION", "SHARDS", "SEEN", "WORKFLOWS")
 WORKFLOWS_SHOWN = 4

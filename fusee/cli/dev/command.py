@@ -1,7 +1,5 @@
 """`fusee dev`: run a standalone engine in the foreground during development."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import logging
@@ -10,7 +8,7 @@ import sys
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
@@ -36,10 +34,8 @@ from fusee.embed.engine import Engine
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from fusee.web.api import PREFIX
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
-    from fusee.runtime.lifecycle import Runtime
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.runtime.lifecycle import Runtime
 
 SLOW_FLUSH_US = 1_000
 REPLAY_S_MAX = 2.0

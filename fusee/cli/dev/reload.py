@@ -13,28 +13,23 @@ sends a second SIGINT, which interrupts running steps, and it kills the process 
 whatever `--drain` says. It also does not report the exit code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import importlib.util
 import os
 import signal
 import sys
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from asyncio.subprocess import Process
 
 import click
 
 from fusee.cli.app_loader import split_target
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 
-if TYPE_CHECKING:
-    from asyncio.subprocess import Process
-    from collections.abc import AsyncIterator, Iterable, Sequence
-
-    Changes = AsyncIterator[set[tuple[object, str]]]
+type Changes = AsyncIterator[set[tuple[object, str]]]
 
 KILL_AFTER_S = 5.0
 """The time that the child gets, beyond the longest normal shutdown, before it is killed."""

@@ -1,7 +1,5 @@
 """Call the Kubernetes API with a pod's service account, because an image may have no kubectl."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

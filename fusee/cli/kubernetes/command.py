@@ -1,7 +1,5 @@
 """`fusee kubernetes`: roll out a release of the Helm chart, or wait until that is done."""
 
-from __future__ import annotations
-
 import time
 from typing import NoReturn
 

@@ -5,24 +5,18 @@ ready when no other can serve. The StatefulSet therefore restarts nothing by its
 depends on one `State` alone, so the controller may be replaced at any moment, as by a rollback.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Literal
 
 import msgspec
 
 from fusee.admin.plans.add_learners import CannotJoin
 from fusee.admin.plans.shrink import check_size, check_staying
 from fusee.admin.status.candidates import loss_of
-from fusee.admin.status.group_view import RESERVED
+from fusee.admin.status.group_view import RESERVED, GroupView, ReplicaView
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.base.worker_report import WorkerInfo
-    from fusee.cli.kubernetes.state import Pod, State
+lazy from fusee.base.worker_report import WorkerInfo
+lazy from fusee.cli.kubernetes.state import Pod, State
 
 FLEET_LABEL = "fusee/fleet"
 """The label that names the fleet of a Deployment or pod. Those of the default fleet lack it."""

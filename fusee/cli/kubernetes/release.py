@@ -1,12 +1,9 @@
 """Read the state of a Helm release, and carry out the steps of its rollout."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys
 import time
-from typing import TYPE_CHECKING
 
 from fusee.admin.messages import AskInfo, OwnerInfo
 from fusee.admin.status.engine_status import ask_primary
@@ -16,9 +13,7 @@ from fusee.cli.kubernetes.plan import FLEET_LABEL, Step, workers_step
 from fusee.cli.kubernetes.state import State, pod_of
 from fusee.cli.target.group import GroupTarget, tls_of
 from fusee.wire.admin_messages import ReplicaCondition
-
-if TYPE_CHECKING:
-    from fusee.io.net.tls import Tls
+lazy from fusee.io.net.tls import Tls
 
 _EMPTY = (ReplicaCondition.BLANK, ReplicaCondition.LEARNER)
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView
+lazy from fusee.admin.status.group_view import GroupView
 
 SETTLED_AFTER_S = 10
 """A pod must be ready for this long before the next one restarts."""

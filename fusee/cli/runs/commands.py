@@ -1,7 +1,5 @@
 """`fusee runs`: the runs of a directory or of a group."""
 
-from __future__ import annotations
-
 import click
 
 from fusee.cli.lazy_group import LazyGroup

@@ -1,33 +1,26 @@
 """`fusee runs cancel`, `terminate`, `pause` and `resume`: by ID, or for all runs of a query."""
 
-from __future__ import annotations
-
 import functools
 import os
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import click
 from msgspec.structs import replace
 
 from fusee.admin.messages import RefusalKind
 from fusee.api.encryption import REASON_DROPPED
-from fusee.api.requests import ControlRequest
+from fusee.api.requests import ControlRequest, ControlVerb
 from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.options import REASON, RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, print_warning, visible
 from fusee.cli.runs.bulk import BulkCommand, BulkOptions, bulk_options, each
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.target.caller import target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.wire.worker_messages import NO_WORKER
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.api.requests import ControlVerb
-    from fusee.cli.target.caller import Target
-    from fusee.engine.command_types import ControlResult
+lazy from fusee.engine.command_types import ControlResult
 
 _ADVICE = "the request may or may not be durable. Check with `fusee runs show`, or repeat it"
 

@@ -1,9 +1,6 @@
 """`fusee runs delete`: delete finished runs, by ID or by query."""
 
-from __future__ import annotations
-
 import functools
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,9 +10,8 @@ from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-
-if TYPE_CHECKING:
-    from fusee.engine.command_types import Deleted
+lazy from fusee.cli.runs.delete_query import delete_matching
+lazy from fusee.engine.command_types import Deleted
 
 _ADVICE = (
     "the run may or may not have been deleted. Repeat the command with ID/N; it reports a run that"
@@ -61,8 +57,6 @@ def delete(
     if ordinal is not None and len(names) != 1:
         ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
     if query is not None:
-        from fusee.cli.runs.delete_query import delete_matching  # It imports asyncio.
-
         options = BulkOptions(query, pause_s, is_agreed)
         delete_matching(
             target, options, _ADVICE, output, with_descendants=descendants, is_dry_run=dry_run

@@ -5,9 +5,7 @@ That holds even if an earlier call deleted the last run with that attribute. Aft
 command may report "already deleted" for a run that it has deleted itself.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
 
 import click
 
@@ -17,18 +15,13 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkCommand, BulkOptions
 from fusee.cli.runs.descendants import Family, rows_with
-from fusee.client.bulk import RunRef
+from fusee.client.bulk import RunRef, Selection
 from fusee.record.attributes import PARENT
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.search.expressions import Compare, QueryField, narrowed, text_of
 from fusee.search.parser import parse
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.cli.target.caller import Target
-    from fusee.client.bulk import Selection
-    from fusee.engine.reports.describe import RunListRow
+lazy from fusee.cli.target.caller import Target
+lazy from fusee.engine.reports.describe import RunListRow
 
 LISTED_MAX = 1_000
 """How many remaining runs of each kind the JSON output names."""

@@ -11,27 +11,21 @@ that the deleted child is among its parent's first 200 children. If a child and 
 both deleted, the search misses the descendants below them.
 """
 
-from __future__ import annotations
-
 import functools
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from fusee.admin.messages import CALLS_MAX, RefusalKind
 from fusee.api.requests import ListRunsRequest, ShowRequest
 from fusee.base.limits import PAGE_RUNS_MAX, QUERY_BYTES_MAX
 from fusee.cli.exit_codes import CommandFailed
 from fusee.client.bulk import RunRef
-from fusee.engine.reports.describe import RunStatus
+from fusee.engine.reports.describe import RunInfo, RunListRow, RunStatus
 from fusee.record.attributes import PARENT
 from fusee.search.expressions import Among, QueryField, Search, text_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from fusee.cli.target.caller import Target
-    from fusee.engine.reports.describe import RunInfo, RunListRow
+lazy from fusee.cli.target.caller import Target
 
 IDS_MAX = 500
 """How many IDs one query names."""

@@ -1,7 +1,5 @@
 """`fusee runs list` and `fusee runs count`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`fusee runs query`."""
 
-from __future__ import annotations
-
 import click
 import msgspec
 

@@ -1,7 +1,5 @@
 """`fusee runs reset` and `fusee runs retry`: by ID, or for all runs of a query."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

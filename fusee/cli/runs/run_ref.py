@@ -4,19 +4,13 @@ An ID may contain slashes, so `order/5` is either an ID or run 5 of the ID `orde
 exists is used. If both exist, the user must choose with `--run`.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.runs.list import run_exists
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.cli.target.caller import Target
+lazy from fusee.cli.target.caller import Target
 
 _RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)
 

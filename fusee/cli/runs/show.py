@@ -1,11 +1,10 @@
 """`fusee runs show`: a run's status, its pending operations and its journal."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import groupby
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from datetime import date
 
 import click
 import msgspec
@@ -31,14 +30,9 @@ from fusee.cli.output import (
 from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-from fusee.engine.reports.describe import text_of
+from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.values.failure.recorded import FailureInfo, traceback_lines
 from fusee.values.failure.report import plain_error
-
-if TYPE_CHECKING:
-    from datetime import date
-
-    from fusee.engine.reports.describe import JournalEntry, RunInfo
 
 JOURNAL_HEADER = ("POS", "KIND", "NAME", "INPUT", "OUTCOME", "AT", "TOOK", "ATTEMPTS")
 PENDING_HEADER = ("POS", "KIND", "NAME", "ATTEMPT", "NEXT", "LAST ERROR")

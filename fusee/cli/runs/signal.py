@@ -1,7 +1,5 @@
 """`fusee runs signal`, which also warns if the run leaves the signal unread."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The options of `fusee runs start` that become part of the run, such as its delay and queue."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, cast

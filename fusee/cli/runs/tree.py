@@ -1,8 +1,6 @@
 """`fusee runs tree`: show a run and the runs that are linked to it."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import click
 
@@ -16,11 +14,7 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.watch import state_of
 from fusee.cli.target.caller import Target, target_options
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.reports.tree import Branch
+lazy from fusee.engine.reports.tree import Branch
 
 HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 

@@ -1,7 +1,5 @@
 """`fusee runs update`: send an update to a run, and print its result."""
 
-from __future__ import annotations
-
 import uuid
 
 import click

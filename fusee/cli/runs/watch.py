@@ -1,7 +1,5 @@
 """`fusee runs watch`: follow one run until it ends."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

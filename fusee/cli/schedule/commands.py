@@ -1,9 +1,5 @@
 """The `fusee schedule` group and its short commands."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import click
 
 from fusee.base.limits import SCHEDULE_TIMES_MAX
@@ -14,11 +10,8 @@ from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.create import create
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info, print_list, print_rows
-from fusee.cli.target.caller import target_options
-
-if TYPE_CHECKING:
-    from fusee.cli.target.caller import Target
-    from fusee.sdk.schedules.state import Overlap
+from fusee.cli.target.caller import Target, target_options
+lazy from fusee.sdk.schedules.state import Overlap
 
 
 @click.group()

@@ -1,8 +1,6 @@
 """`fusee schedule create`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, get_args
+from typing import get_args
 
 import click
 
@@ -14,16 +12,22 @@ from fusee.cli.runs.start_options import queue_options, with_headers
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info
-from fusee.cli.target.caller import target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
-from fusee.sdk.schedules.calendar import US_PER_S, At, Cron, Every, Fold, Gap, rules_of, seconds_up
+from fusee.sdk.schedules.calendar import (
+    US_PER_S,
+    At,
+    Calendar,
+    Cron,
+    Every,
+    Fold,
+    Gap,
+    rules_of,
+    seconds_up,
+)
 from fusee.sdk.schedules.cron import split_zone
 from fusee.sdk.schedules.messages import Put
 from fusee.sdk.schedules.state import Definition, Overlap, Timing
-
-if TYPE_CHECKING:
-    from fusee.cli.target.caller import Target
-    from fusee.sdk.schedules.calendar import Calendar
 
 _DURATION = Seconds(0, LATEST_US // US_PER_S)
 

@@ -1,7 +1,5 @@
 """The option types that the `fusee schedule` commands share."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, tzinfo
 from typing import get_args
 

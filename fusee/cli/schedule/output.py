@@ -1,9 +1,7 @@
 """Print schedules."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,11 +16,7 @@ from fusee.cli.output import (
     timestamp,
     visible,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+lazy from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
 
 _HEADER = ("NAME", "WORKFLOW", "WHEN", "STATE", "NEXT", "LAST", "RUNNING", "STARTED", "MISSED")
 

@@ -1,14 +1,12 @@
 """Choose the replicas that a command contacts, and report the failure if none answers."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import functools
 import os
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 import msgspec
@@ -26,11 +24,8 @@ from fusee.cli.options import Seconds, optional_dir_option, require_directory
 from fusee.cli.seed_options import addresses_of, is_on_command_line, with_seed_flags
 from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
 from fusee.offline.directory import NoFuseeDirectory, read_superblock
-
-if TYPE_CHECKING:
-    from fusee.runtime.config import ClusterConfig
-    from fusee.wire.admin_messages import Answer, Question
-
+lazy from fusee.runtime.config import ClusterConfig
+lazy from fusee.wire.admin_messages import Answer, Question
 
 REPLY_S_MAX = 30.0
 """The most that one request gets of a `--timeout` that covers a whole operation."""

@@ -1,41 +1,36 @@
 """Execute a command's requests on a directory that no process has open."""
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
+lazy from pathlib import Path
 
 from msgspec.structs import astuple, replace
 
-from fusee.admin.messages import RunReply, TreeReply
+from fusee.admin.messages import AskRun, AskTree, RunReply, TreeReply
 from fusee.api import requests
 from fusee.base.errors import FuseeError, RunNotFound
-from fusee.engine.reports.describe import RunStatus, describe
+from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus, describe
 from fusee.engine.reports.journal_entries import journal
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.tree import grow
 from fusee.engine.runs.hidden_runs import read_corrections
 from fusee.engine.runs.lookup import not_found
-from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import build_history
 from fusee.offline.directory import read_superblock
-from fusee.offline.runs import OfflineDirectory
+from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.store.search.executor import SearchExecutor
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
-    from fusee.admin.messages import AskRun, AskTree
-    from fusee.engine.reports.describe import JournalEntry, RunInfo
-    from fusee.engine.reports.journal_reader import JournalReader
-    from fusee.engine.reports.page_types import ItemPage, JournalPage
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.offline.runs import OfflineRuns
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.cli.target.temporary_engine import with_engine
+lazy from fusee.client.streams import find_items, opened
+lazy from fusee.engine import audit_trail
+lazy from fusee.engine.reports.journal_reader import JournalReader
+lazy from fusee.engine.reports.page_types import ItemPage, JournalPage
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.streams.read import MissingRun
+lazy from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
 
@@ -68,7 +63,6 @@ class OfflineCaller:
 
     def call_engine(self, request: requests.Request[R]) -> R:
         """Execute a request that the files cannot answer."""
-        from fusee.cli.target.temporary_engine import with_engine  # It imports the whole engine.
 
         async def send(engine: requests.Caller) -> R:
             result = await engine.call(request)
@@ -156,8 +150,6 @@ class OfflineCaller:
     def _page(
         self, table: RunTable, request: requests.JournalPageRequest, now_us: int
     ) -> JournalPage:
-        from fusee.engine.reports.journal_reader import JournalReader  # Only the web UI needs it.
-
         if self._journals is None:
             self._journals = JournalReader()
         journals = self._journals
@@ -194,8 +186,6 @@ def _not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNot
     error = not_found(table, workflow_id, ordinal)
     if not error.gone:
         return error
-    from fusee.engine import audit_trail  # A late import (LI-1).
-
     run = f"{workflow_id}/{error.gone}"
     (entries,) = audit_trail.find_entries(
         table, "run", [audit_trail.subject_of("run", run)]
@@ -208,8 +198,6 @@ def _with_dismissals(table: RunTable, info: RunInfo) -> RunInfo:
     """Add to the description of a failed run who has dismissed it."""
     if info.status is not RunStatus.FAILED:
         return info
-    from fusee.engine import audit_trail  # A late import (LI-1).
-
     subject = audit_trail.subject_of("dismissal", f"{info.id}/{info.ordinal}")
     entries = audit_trail.find_entries(table, "dismissal", [subject])[subject]
     events = audit_trail.events_of(entries, table.codec.cipher, read_corrections(table))
@@ -218,9 +206,6 @@ def _with_dismissals(table: RunTable, info: RunInfo) -> RunInfo:
 
 def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage:
     """Answer without a wait, because nothing writes to the directory."""
-    from fusee.client.streams import find_items, opened  # A list must not import these.
-    from fusee.engine.streams.read import MissingRun
-
     try:
         return opened(find_items(table, request), table, request)
     except MissingRun as missing:

@@ -4,18 +4,23 @@ A backup forwards the request. A replica without a primary would only let it wai
 of a change would then be unknown, so the command passes over such replicas (AD-28).
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from typing import TYPE_CHECKING
 
-from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_message
+from fusee.admin.messages import (
+    Answer,
+    Refusal,
+    RefusalKind,
+    Request,
+    decode_answer,
+    encode_message,
+)
 from fusee.admin.status.peer_reports import hears_primary, is_normal_in, is_silent
 from fusee.admin.status.poll import BRIEF_S, NoAnswer, ReplicaConnection
 from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.target.group import failure_of_call, unreachable_failure
+from fusee.cli.target.group import GroupTarget, failure_of_call, unreachable_failure
 from fusee.vr.quorum import quorum_size
 from fusee.wire.admin_messages import (
     ReplicaCondition,
@@ -23,15 +28,9 @@ from fusee.wire.admin_messages import (
     RequestRefusalReason,
     RunsAnswer,
     RunsRequest,
+    StatusReply,
 )
 from fusee.wire.frame import BadFrame, WireFrameFault
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator
-
-    from fusee.admin.messages import Answer, Request
-    from fusee.cli.target.group import GroupTarget
-    from fusee.wire.admin_messages import StatusReply
 
 PRIMARY_WAIT_S = 30.0
 """How long a command waits for a primary at most. A call in a replica waits as long."""

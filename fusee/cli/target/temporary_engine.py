@@ -1,10 +1,9 @@
 """Change the runs of a directory that no process has open, with an engine that has no code."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+lazy from pathlib import Path
 
 from fusee.admin.error_mapping import refusal_of
 from fusee.base.format_levels import OLDEST_LEVEL
@@ -15,13 +14,8 @@ from fusee.offline.directory import read_superblock
 from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-    from pathlib import Path
-
-    from fusee.api.requests import Caller
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.api.requests import Caller
+lazy from fusee.record.encryption.cipher import Cipher
 
 
 def temporary_engine(directory: Path, cipher: Cipher | None) -> Engine:

@@ -1,7 +1,5 @@
 """`fusee ui`: serve the web UI from a process of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import sys
@@ -16,6 +14,9 @@ from fusee.cli.stop_requests import StopRequests
 from fusee.cli.target.caller import Target, target_options
 from fusee.offline.directory import check_directory
 from fusee.web import require_installed
+lazy from fusee.cli.target.group import tls_of
+lazy from fusee.cli.ui.target import CommandTarget
+lazy from fusee.web.frontend import WebFrontend
 
 
 @click.command()
@@ -43,10 +44,6 @@ def ui(target: Target, listen: str, actions: bool, decrypt: bool) -> None:
     This needs none of your code. A directory that no process has open is read from its files.
     """
     require_installed()
-    from fusee.cli.target.group import tls_of
-    from fusee.cli.ui.target import CommandTarget
-    from fusee.web.frontend import WebFrontend
-
     try:
         address = split_address(listen, WEB_PORT)
     except ValueError as error:

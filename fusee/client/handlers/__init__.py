@@ -1,25 +1,19 @@
 """The handlers of requests, by subject. Each takes the `LocalDispatcher` and one request."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Coroutine
+from typing import Any
 
 from fusee.api import requests
 from fusee.base.errors import ConfigError
 from fusee.client.handlers import admin, control, messages, reads, steps
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from fusee.client.local import HandlerTable, LocalDispatcher
-    from fusee.engine.reports.page_types import ItemPage
+lazy from fusee.client.local import HandlerTable, LocalDispatcher
+lazy from fusee.client.streams import read_items
+lazy from fusee.engine.reports.page_types import ItemPage
 
 
 def _read_items(
     local: LocalDispatcher, request: requests.ReadItemsRequest
 ) -> Coroutine[Any, Any, ItemPage]:
-    from fusee.client.streams import read_items  # A late import (LI-1).
-
     return read_items(local, request)
 
 

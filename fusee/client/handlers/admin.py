@@ -1,9 +1,5 @@
 """Serve the requests about the whole engine: limits, queues, audit trail, time and backups."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import asdict, astuple
 
 from fusee.api import requests
@@ -15,12 +11,12 @@ from fusee.client.actor import log_action
 from fusee.engine.commands import restore_pause
 from fusee.engine.commands.clock import correct_clock
 from fusee.engine.commands.limits import change_limit, permits_of
-
-if TYPE_CHECKING:
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.reports.list_types import QueueInfo
-    from fusee.engine.steps.permits import LimitInfo
-    from fusee.record.kinds import AuditEntry
+lazy from fusee.client import audit
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.queues.runs import change_queue, describe_queues
+lazy from fusee.engine.reports.list_types import QueueInfo
+lazy from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.record.kinds import AuditEntry
 
 LOGGER = logger("fusee")
 
@@ -29,8 +25,6 @@ async def list_limits(
     local: LocalDispatcher, request: requests.ListLimitsRequest
 ) -> list[LimitInfo]:
     """List the limits, and who has changed them."""
-    from fusee.client import audit  # A late import (LI-1).
-
     local.check_usable()
     limits = permits_of(local.core).describe()  # Only committed changes are in force.
     limits = await audit.with_changes(local, "limit", limits, hides_data=request.hides_data)
@@ -42,8 +36,6 @@ async def override_limit(
     local: LocalDispatcher, request: requests.ChangeLimitRequest
 ) -> list[LimitInfo]:
     """Change or reset a limit, record who did so, and return its new state."""
-    from fusee.client import audit  # A late import (LI-1).
-
     name, size, request_id, per_us, burst, *_ = astuple(request)
     await local.admit()
     await local.call_or_refuse(change_limit, local.core, name, size, per_us, burst, request_id)
@@ -64,9 +56,6 @@ async def list_queues(
     local: LocalDispatcher, request: requests.ListQueuesRequest
 ) -> list[QueueInfo]:
     """List the queues, and who has changed them."""
-    from fusee.client import audit  # Late imports (LI-1).
-    from fusee.engine.queues.runs import describe_queues
-
     local.check_usable()
     if request.skips_store:
         await local.confirmed()
@@ -84,9 +73,6 @@ async def control_queue(
     local: LocalDispatcher, request: requests.ChangeQueueRequest
 ) -> list[QueueInfo]:
     """Change, pause or resume a queue, record who did so, and return its new state."""
-    from fusee.client import audit  # Late imports (LI-1).
-    from fusee.engine.queues.runs import change_queue, describe_queues
-
     await local.admit()
     verb, bounds = request.verb, request.bounds
     await local.call_or_refuse(change_queue, local.core, verb, bounds, request.request_id)
@@ -102,8 +88,6 @@ async def control_queue(
 
 async def append_audit(local: LocalDispatcher, request: requests.AppendAuditRequest) -> None:
     """Add a worker's entry to the audit trail."""
-    from fusee.client import audit  # A late import (LI-1).
-
     await local.admit()
     audit.append(local, request.kind, request.entry)
     await local.committed(local.core.log.appended)
@@ -113,8 +97,6 @@ async def read_audit(
     local: LocalDispatcher, request: requests.ReadAuditRequest
 ) -> list[list[AuditEntry]]:
     """Read the audit trail for a worker."""
-    from fusee.client import audit  # A late import (LI-1).
-
     entries = await audit.read(local, request)
     await local.confirmed()
     return entries
@@ -124,8 +106,6 @@ async def correct_time(
     local: LocalDispatcher, request: requests.CorrectClockRequest
 ) -> ClockReport:
     """Report how far group time is ahead of the clocks, and record that if the request says so."""
-    from fusee.client import audit  # A late import (LI-1).
-
     await local.admit()
     core, corrected_us = local.core, 0
     now_us, ahead_us = core.log.now_us(), core.log.ahead_us()

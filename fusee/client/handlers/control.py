@@ -1,9 +1,7 @@
 """Cancel, terminate, pause, resume, delete, dismiss, reset and retry runs."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -11,20 +9,21 @@ from fusee.api import requests
 from fusee.base.ids import Ticket
 from fusee.client.actor import log_action
 from fusee.client.handlers.reads import read_run, ticket_of, wait_for_replay
-from fusee.engine.command_types import ControlResult
+from fusee.engine.command_types import ControlResult, Deleted
 from fusee.engine.commands import delete
 from fusee.engine.commands.control import control
 from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.reset_types import ResetResult, StoredTurns
 from fusee.engine.runs.lifecycle import is_loading
-from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.kinds import Actor, Status
-
-if TYPE_CHECKING:
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.command_types import Deleted
-    from fusee.engine.commands.reset_plan import Source
-    from fusee.engine.runs.run_state import FinishedRun
+lazy from fusee.client import audit
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.client.reset_source import call_prepared, prepare_source
+lazy from fusee.engine.commands import dismiss, fork
+lazy from fusee.engine.commands.fork import turns_of
+lazy from fusee.engine.commands.reset import may_cut, reset, retry
+lazy from fusee.engine.commands.reset_plan import Source
 
 AnyReset = requests.ResetRequest | requests.ForkRequest
 
@@ -54,8 +53,6 @@ async def control_run(local: LocalDispatcher, request: requests.ControlRequest) 
 
 async def delete_run(local: LocalDispatcher, request: requests.DeleteRequest) -> Deleted:
     """Delete a run that has ended, and record who has deleted it."""
-    from fusee.client import audit  # A late import (LI-1).
-
     core, workflow_id, ordinal = local.core, request.workflow_id, request.ordinal
     await local.admit()
     if found := await local.call_or_refuse(delete.find_deletable, core, workflow_id, ordinal):
@@ -75,9 +72,6 @@ async def delete_run(local: LocalDispatcher, request: requests.DeleteRequest) ->
 
 async def dismiss_run(local: LocalDispatcher, request: requests.DismissRequest) -> None:
     """Dismiss the failure of a run or take that back, and record who has done so."""
-    from fusee.client import audit  # Late imports (LI-1).
-    from fusee.engine.commands import dismiss
-
     core, workflow_id, ordinal = local.core, request.workflow_id, request.ordinal
     run, action = f"{workflow_id}/{ordinal}", "dismiss" if request.is_dismissed else "undismiss"
     await local.admit()
@@ -94,9 +88,6 @@ async def dismiss_run(local: LocalDispatcher, request: requests.DismissRequest) 
 
 async def reset_run(local: LocalDispatcher, request: requests.ResetRequest) -> ResetResult:
     """Start the next run of an ID from a position of this one."""
-    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
-    from fusee.engine.commands.reset import reset
-
     workflow_id, source = request.workflow_id, _find(local, request.workflow_id, request.ordinal)
     prepared = await prepare_source(local, workflow_id, source, request.to, request.reapply)
     await local.admit()
@@ -114,9 +105,6 @@ async def reset_run(local: LocalDispatcher, request: requests.ResetRequest) -> R
 
 async def fork_run(local: LocalDispatcher, request: requests.ForkRequest) -> ResetResult:
     """Reset a run to a new ID, unless an earlier attempt of the request has done so."""
-    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
-    from fusee.engine.commands import fork
-
     core, workflow_id, unique = local.core, request.workflow_id, request.id_or_new(local.entropy)
     await local.admit()
     found = await local.call_or_refuse(fork.find_fork, core, workflow_id, unique)
@@ -181,17 +169,12 @@ async def _all_turns(local: LocalDispatcher, workflow_id: str, ordinal: int) -> 
 
 async def stored_turns(local: LocalDispatcher, request: requests.StoredTurnsRequest) -> StoredTurns:
     """Return one page of the turns that a fork copies."""
-    from fusee.engine.commands.fork import turns_of  # A late import (LI-1).
-
     read = partial(turns_of, first=request.first)
     return await read_run(local, request.workflow_id, request.ordinal, read)
 
 
 async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> ResetResult:
     """Continue a failed or held run."""
-    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
-    from fusee.engine.commands.reset import may_cut, retry
-
     workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
     run = _find(local, workflow_id, ordinal)
     prepared = await prepare_source(local, workflow_id, run) if run and may_cut(run) else None

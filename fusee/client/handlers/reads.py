@@ -1,13 +1,10 @@
 """Describe, list and count runs, and wait for their results."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from types import MethodType
-from typing import TYPE_CHECKING
 
 from msgspec.structs import astuple, replace
 
@@ -18,7 +15,7 @@ from fusee.client.results import within
 from fusee.engine.commands.query import view_of
 from fusee.engine.encryption.policy import check_readable, without_data
 from fusee.engine.reports import describe
-from fusee.engine.reports.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
 from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.runs.lifecycle import is_loading
 from fusee.engine.runs.lookup import not_found
@@ -27,12 +24,11 @@ from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.turns.long_replay import decoder_if_long
 from fusee.journal.history import History, build_history
 from fusee.record.kinds import AnyRecord, Closed, Status
-
-if TYPE_CHECKING:
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.reports.list_types import RunCount, RunPage
-    from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
-
+lazy from fusee.client.audit import with_deletion, with_dismissals
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.reports import unread_signal
+lazy from fusee.engine.reports.journal_entries import fill_journal
+lazy from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
 
 REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
 """An answer waits this long for a replay, to report a hold or what the code waits for."""
@@ -56,8 +52,6 @@ async def missing_run(
     error = not_found(local.core.table, workflow_id, ordinal)
     await local.committed(local.core.log.appended)
     if error.gone:
-        from fusee.client.audit import with_deletion  # A late import (LI-1).
-
         error = await with_deletion(local, workflow_id, error, hides_data=hides_data)
     await local.confirmed()
     return error
@@ -114,8 +108,6 @@ async def show(
         return await show(local, request, awaits_replay=False)
     entries: list[describe.JournalEntry] = []
     if request.with_journal:
-        from fusee.engine.reports.journal_entries import fill_journal  # A late import (LI-1).
-
         pieces = fill_journal(entries, turns, full_inputs=request.full_inputs)
         if history.is_long:
             await local.in_slices(workflow_id, partial(next, pieces, False))
@@ -166,8 +158,6 @@ async def _with_dismissals(
     """Add the dismissals of a failed run. That reads a whole trail, so `describe()` does not."""
     if info.status is not describe.RunStatus.FAILED:
         return info
-    from fusee.client.audit import with_dismissals  # A late import (LI-1).
-
     return await with_dismissals(local, info, hides_data=hides_data)
 
 
@@ -175,8 +165,6 @@ async def _signal_state(
     local: LocalDispatcher, request: requests.ShowRequest
 ) -> describe.RunInfo | None:
     """Describe what has become of a signal, once the run's code has had its turn."""
-    from fusee.engine.reports import unread_signal  # A late import (LI-1).
-
     workflow_id, signal_id = request.workflow_id, request.signal_id or ""
     table = local.core.table
     await wait_for_replay(

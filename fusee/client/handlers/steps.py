@@ -1,18 +1,18 @@
 """Serve completions, remote steps, transactional steps and the steps of an earlier primary."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.api import requests
 from fusee.engine.commands import complete
 from fusee.engine.commands import query as query_command
 from fusee.record.kinds import Outcome
 from fusee.values.codec.js_tags import JS_MARK, for_python
-
-if TYPE_CHECKING:
-    from fusee.client.local import LocalDispatcher
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.client.nan_check import check_completion
+lazy from fusee.engine.commands import namespace
+lazy from fusee.engine.commands.namespace import are_keys_in_use
+lazy from fusee.engine.steps.outcome_transfer import accept
 
 
 async def finish_completion(local: LocalDispatcher, request: requests.CompleteRequest) -> None:
@@ -23,8 +23,6 @@ async def finish_completion(local: LocalDispatcher, request: requests.CompleteRe
     await local.admit()
     if not request.is_failure and await local.call_or_refuse(complete.is_open, core, token):
         if request.is_external and requests.NAN_TEXT in payload:
-            from fusee.client.nan_check import check_completion  # A late import (LI-1).
-
             await check_completion(local, token, payload)
         name = f"{complete.CHECK_QUERY}{token.position}"
         ask = partial(query_command.query, core, token.workflow_id, token.ordinal, name, payload)
@@ -63,8 +61,6 @@ async def call_broker(local: LocalDispatcher, request: requests.Request[Any]) ->
 
 async def get_namespace(local: LocalDispatcher, request: requests.NamespaceRequest) -> str:
     """Return the namespace of transactional steps. The first request records it (DB-1)."""
-    from fusee.engine.commands import namespace  # Most applications never ask.
-
     await local.admit()
     local.guarded(namespace.record_namespace, local.core, local.group_id)
     await local.committed(local.core.log.appended)
@@ -74,8 +70,6 @@ async def get_namespace(local: LocalDispatcher, request: requests.NamespaceReque
 
 async def keys_in_use(local: LocalDispatcher, request: requests.KeysInUseRequest) -> list[bool]:
     """Say for each run whether a step may still get one of its idempotency keys."""
-    from fusee.engine.commands.namespace import are_keys_in_use
-
     local.check_usable()
     answers = [are_keys_in_use(local.core.table, *run) for run in request.runs]
     await local.committed(local.core.log.appended)
@@ -94,9 +88,6 @@ async def accept_outcomes(local: LocalDispatcher, request: requests.OutcomesRequ
 
     Returns once they are durable, so that the sender may forget them.
     """
-    # Imported here because a standalone engine has no earlier primary.
-    from fusee.engine.steps.outcome_transfer import accept
-
     await local.admit()
     local.guarded(accept, local.core, request.outcomes)
     await local.committed(local.core.log.appended)

@@ -10,18 +10,12 @@ it under the same ticket as other records:
         finish_cancel(core, run)
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.runs.control import note_appended, queue_cancellation, state_of
 from fusee.record.kinds import Action, Controlled
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.turn_split import Part
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.turns.turn_split import Part
 
 
 def cancel(core: Core, run: RunState, reason: str, request_id: bytes = b"", by: str = "") -> Ticket:

@@ -1,9 +1,6 @@
 """Record an operator's correction of group time, and load the corrections of a group (TM-4)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.clock_corrections import (
     CORRECTION_US_MIN,
@@ -16,9 +13,7 @@ from fusee.engine.runs.hidden_runs import read_corrections
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.run_table import CLOCK_ID
 from fusee.record.kinds import ClockCorrected
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
+lazy from fusee.engine.core import Core
 
 CORRECTIONS_MAX = 1_000
 

@@ -4,10 +4,6 @@ These functions decide from the run's journal, so they work while its code is no
 the check of a value's type needs the code, and the caller makes it first, as a query (CP-4).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.errors import (
@@ -23,16 +19,13 @@ from fusee.engine.program import OpResult
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.run_state import FinishedRun, RunState, newest_records
 from fusee.engine.steps.heartbeats import record_heartbeat, record_interval_s
-from fusee.record.completion_token import decode_input
+from fusee.record.completion_token import Token, decode_input
 from fusee.record.kinds import Completed, Heartbeat, OpKind, Outcome, Scheduled
 from fusee.values.codec.exact import is_same_json
 from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.recorded import name_of_class
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.record.completion_token import Token
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
 
 CHECK_QUERY = "\0completion "
 """With a position appended, the name of the query that checks a value. No user's query has NUL."""

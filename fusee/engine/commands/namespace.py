@@ -4,18 +4,11 @@ Idempotency keys are unique only within one directory. The namespace tells direc
 the group ID at its first use, and is recorded then, so that a copy with a new ID keeps it (DB-1).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.engine.runs.hidden_runs import hidden_groups, record_in
-from fusee.engine.runs.run_table import NAMESPACE_ID
+from fusee.engine.runs.run_table import NAMESPACE_ID, RunTable
 from fusee.record.kinds import NamespaceChosen
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.core import Core
 
 
 def record_namespace(core: Core, group_id: bytes) -> None:

@@ -4,9 +4,8 @@ A query writes nothing. Its answer leaves the process, so it waits at the gate u
 it read is committed. A closed run is replayed in a temporary copy.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from fusee.base.errors import QueryFailed, RunHeld
 from fusee.base.ids import ShardId
@@ -15,12 +14,8 @@ from fusee.engine.runs.lifecycle import hold_woken, reload, unload
 from fusee.engine.runs.lookup import not_found
 from fusee.engine.runs.run_state import FinishedRun, RunState, is_partial
 from fusee.record.group import split_journal
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.engine.program import Program
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import Program
 
 NAN_QUERY = "\0nan "
 """Begins the query that looks for the text "NaN" in a value (CA-12). No user's query has NUL."""

@@ -1,21 +1,15 @@
 """Compare a repeated start, signal or update with the one that its run has recorded."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.engine.commands.reuse import SEARCHED_RECORDS_MAX
-from fusee.engine.runs.run_state import oldest_records
+from fusee.engine.runs.run_state import FinishedRun, RunState, oldest_records
 from fusee.record.kinds import BuildChanged
 from fusee.values.codec.difference import Difference, difference_of
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.engine.core import Core
 
 
 def difference_in(

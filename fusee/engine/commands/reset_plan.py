@@ -4,20 +4,19 @@ A plan depends only on that journal and on the request. So a long journal is pla
 before the command runs, and the command uses that plan if the journal is still the same (BG-7).
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from itertools import chain
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import BATCH_CLOSE_BYTES, REPEATED_LISTED_MAX
-from fusee.engine.reset_types import RepeatedOperation, ResetResult
-from fusee.engine.runs.run_state import RunState, encoded_turns
+from fusee.engine.reset_types import Reapply, RepeatedOperation, ResetResult
+from fusee.engine.runs.run_state import FinishedRun, RunState, encoded_turns
 from fusee.journal.control import read_control
-from fusee.journal.history import add_turns, finish_history
-from fusee.journal.pieces import at_once, ends_piece, pieces, without_operations
+from fusee.journal.history import History, add_turns, finish_history
+from fusee.journal.pieces import Scan, at_once, ends_piece, pieces, without_operations
 from fusee.journal.prefix import (
     Prefix,
     cut_at,
@@ -32,6 +31,8 @@ from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
     Action,
+    Actor,
+    AnyRecord,
     Completed,
     Configured,
     Controlled,
@@ -45,15 +46,6 @@ from fusee.record.kinds import (
     TurnWritten,
     UpdatesKnown,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.reset_types import Reapply
-    from fusee.engine.runs.run_state import FinishedRun
-    from fusee.journal.history import History
-    from fusee.journal.pieces import Scan
-    from fusee.record.kinds import Actor, AnyRecord
 
 
 class Choice(NamedTuple):

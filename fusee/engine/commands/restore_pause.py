@@ -9,20 +9,15 @@ resume each add one run of that ID, which ends and is deleted at once. Only its 
 for any deleted run, so it appears in no list.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.engine.commands.delete import delete
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
 from fusee.record.kinds import Closed, Started, Status
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
 
 PAUSE_ID = " "
 """No user's run can have this ID, because blank IDs are refused."""

@@ -3,10 +3,8 @@
 A new run has new idempotency keys, so no service can tell that it repeats the effects of the last.
 """
 
-from __future__ import annotations
-
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -14,14 +12,11 @@ from fusee.base.errors import AlreadyFinished
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
-from fusee.engine.runs.run_state import oldest_records
+from fusee.engine.runs.run_state import FinishedRun, RunState, oldest_records
 from fusee.journal.texts import operation_text
 from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Scheduled, Status
-
-if TYPE_CHECKING:
-    from fusee.engine.command_types import Reuse
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.engine.command_types import Reuse
+lazy from fusee.engine.core import Core
 
 SEARCHED_RECORDS_MAX = 1_000
 """A longer journal counts as one with effects, because reading all of it would block the loop."""

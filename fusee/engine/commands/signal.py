@@ -4,9 +4,7 @@ A signal is recorded when it is accepted, and goes to the oldest wait of its nam
 stays unread until a wait takes it. Its `signal_id` deduplicates it for the life of the run.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
@@ -20,15 +18,10 @@ from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.engine.turns.finishing import check_call
 from fusee.record.encryption.turns import Unreadable
 from fusee.values.codec.difference import Difference
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.kinds import Actor
-
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.record.kinds import Actor
 
 CLOCK_MARGIN_US = 60_000_000
 """The search for a first delivery allows for this difference between the clocks of two workers."""

@@ -16,7 +16,7 @@ request is refused (ID-5).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -30,21 +30,15 @@ from fusee.engine.commands.terminate import begin_termination, finish_terminatio
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.lookup import CommandRefusal, ticket_of
 from fusee.engine.runs.reserved_ids import check_start
-from fusee.engine.runs.run_state import FinishedRun
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.group import STARTS
-from fusee.record.kinds import Configured, Queued, Started
+from fusee.record.kinds import AnyRecord, Configured, Queued, Started
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.values.codec.difference import Difference
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.base.fleets import FleetView
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.turn_split import Part
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.base.fleets import FleetView
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.turns.turn_split import Part
 
 
 class StartPolicy(msgspec.Struct, frozen=True):

@@ -8,10 +8,6 @@ loaded, parked, held, paused or delayed. To close a run under the same ticket as
     finish_termination(core, run)
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.language import is_host, worded
 from fusee.engine.encryption.policy import check_readable
 from fusee.engine.runs.control import state_of
@@ -19,14 +15,11 @@ from fusee.engine.runs.next_start import begin_next_run
 from fusee.engine.turns.inbox import record_inbox
 from fusee.engine.turns.runner import closed
 from fusee.record.group import CLOSES
-from fusee.record.kinds import Action, Closed, Controlled, Status
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.turn_split import Part
-    from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import Action, AnyRecord, Closed, Controlled, Status
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.turns.turn_split import Part
 
 
 def terminate(

@@ -4,14 +4,9 @@ The flags follow from the engine's key and from the directory's marker, so only 
 them. `engine.encryption` writes the marker, and handles data that cannot be decrypted.
 """
 
-from __future__ import annotations
+from collections.abc import Callable
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.runs.run_table import RunTable
 
 
 class EncryptionState:

@@ -4,16 +4,12 @@ The key files of a group differ in every rotation, so a difference alone is no p
 if a replica could not read what the group writes or has written, or the reverse.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection
+from typing import Final
 
 import msgspec
 
 from fusee.base.replica_settings import ReplicaSettings
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
 
 WITHHELD: Final = "would encrypt with key {}, which no quorum of replicas is known to have"
 

@@ -1,19 +1,13 @@
 """Find out with which keys stored runs are encrypted. This needs no key."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from itertools import chain, islice
-from typing import TYPE_CHECKING
 
 from fusee.engine.runs.run_state import FinishedRun, RunState, encoded_turns
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.encryption.turns import encrypted_in, has_data
 from fusee.record.group import decode_journal, decode_records, encode_journal, split_journal
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.runs.run_table import RunTable
 
 _RUNS_IN_MEMORY_MAX = 1_000
 _PAGE_RUNS = 32

@@ -3,17 +3,13 @@
 The outbox delivers these operations from their records (OB-1), so their handlers start nothing.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from fusee.engine.ops.handler import OpHandler
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import PendingOp
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class ChildHandler(OpHandler):

@@ -10,25 +10,20 @@ as soon as it is decided, even a cancellation, so the journal alone tells whethe
 valid (CP-2). `commands.complete` handles the callers' side.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import HeartbeatTimeout, StepCancelled
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.ops.step import cancel_attempt, start_attempt
-from fusee.engine.program import OpResult
+from fusee.engine.program import OpResult, PendingCompletion, PendingOp
 from fusee.engine.steps.heartbeats import RECORDS_PER_TIMEOUT
 from fusee.engine.turns.inbox import has_arrived, record_undelivered
 from fusee.record.kinds import AttemptFailed, CompletionStarted, Outcome
 from fusee.values.failure.encode import encode_failure
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingCompletion, PendingOp
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
 
 _ANSWER_HEAD = b'{"value":'
 """Begins the JSON of an `Answer`, as the codec of a start function's annotation writes it too."""

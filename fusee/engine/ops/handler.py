@@ -1,15 +1,11 @@
 """The interface between the engine and one kind of operation."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import PendingOp
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class OpHandler(ABC):

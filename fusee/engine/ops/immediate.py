@@ -3,17 +3,11 @@
 An update is never pending either: the engine does not produce its outcome, the run's own code does.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.ops.handler import OpHandler
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import PendingOp
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class ImmediateHandler(OpHandler):

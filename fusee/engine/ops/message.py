@@ -4,20 +4,14 @@ A message is atomic. The receiver's record shares a ticket with the sender's rec
 so a crash keeps both or neither.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.runs.lookup import CommandRefusal, find_open
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.turns.finishing import check_message
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.record.kinds import AnyRecord
 
 
 def stage(

@@ -1,19 +1,14 @@
 """Sleeps: `ctx.sleep`, and the timers that workflow code sets through asyncio."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.engine.ops.handler import OpHandler
-from fusee.engine.program import OpResult
+from fusee.engine.program import OpResult, PendingOp, PendingSleep
 from fusee.engine.turns.inbox import drop_from_inbox
 from fusee.record.kinds import Outcome
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp, PendingSleep
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class SleepHandler(OpHandler):

@@ -5,28 +5,24 @@ intent is durable (ST-1). A read-only step starts at once. `engine.retry` decide
 failed attempt.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from fusee.base.errors import StepCancelled
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.base.run_rules import call_at_level
 from fusee.engine.ops.handler import OpHandler
-from fusee.engine.program import OpResult
+from fusee.engine.program import OpResult, PendingOp
 from fusee.engine.runs.lifecycle import hold_for_finding
-from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
+from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed, RunState
 from fusee.engine.steps.failing_steps import WARNED_ATTEMPT_MIN, failing_step_text
 from fusee.engine.turns.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.record.kinds import AttemptFailed, Outcome
 from fusee.values.failure.encode import encode_failure
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.steps.step_task import StepCall, StepTask
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.retry import retry_or_fail
+lazy from fusee.engine.steps.step_task import StepCall, StepTask
+lazy from fusee.engine.streams.writes import note_stored_result
 
 _VALUE = Outcome.VALUE
 
@@ -200,8 +196,6 @@ def fail_attempt(
         if task.transfer is not None or task.run_again is not None:
             finish_attempt(core, task, None)  # The owner repeats it, and so looks its key up.
             return
-    from fusee.engine.steps.retry import retry_or_fail  # A late import (LI-1).
-
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)
     failed = task.run.attempts.get(task.position)
@@ -282,8 +276,6 @@ def repeat_attempt(core: Core, task: StepTask) -> None:
 
 
 def _keep_items(core: Core, task: AttemptState, ended: OpResult | AttemptFailed) -> None:
-    from fusee.engine.streams.writes import note_stored_result  # A late import (LI-1).
-
     if isinstance(ended, OpResult) and ended.outcome is _VALUE:
         note_stored_result(core, task)
 

@@ -8,23 +8,16 @@ until its turn is recorded. If that turn is discarded, the update is validated a
 replay.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.errors import UnknownHandler, UpdateRejected
 from fusee.engine.commands.update import answer_callers, ask_for_turn, index_of
 from fusee.engine.ops.wait import has_reader
 from fusee.engine.runs.lifecycle import reload
-from fusee.engine.runs.update_index import UpdateStage
+from fusee.engine.runs.update_index import UpdateEntry, UpdateIndex, UpdateStage
 from fusee.record.kinds import OpKind, UpdateRefused
 from fusee.values.failure.encode import encode_failure
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.program import Program
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.runs.update_index import UpdateEntry, UpdateIndex
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import Program
+lazy from fusee.engine.runs.run_state import RunState
 
 FINISHING = "Finishing"
 """`UpdateRejected.type` if the workflow has ended and the run only waits for its last work."""

@@ -1,9 +1,7 @@
 """Waits for signals: keep a run's unread signals, and match them to its waits."""
 
-from __future__ import annotations
-
 from itertools import chain
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import stop_text
@@ -11,19 +9,15 @@ from fusee.base.errors import Backlogged, DecodeError, PayloadMismatch
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.ops.continue_as_new import missing_signals, read_signals, withheld_text
 from fusee.engine.ops.handler import OpHandler
-from fusee.engine.program import OpResult
+from fusee.engine.program import OpResult, PendingOp, Program, SignalReader, Wait
 from fusee.engine.runs.lifecycle import hold_for
 from fusee.engine.runs.lookup import CommandRefusal
-from fusee.engine.runs.run_state import Signals
+from fusee.engine.runs.run_state import RunState, Signals
 from fusee.engine.runs.update_index import UPDATE_TURN
 from fusee.engine.turns.inbox import drop_from_inbox
 from fusee.record.kinds import SCHEDULED_HANDLED, OpKind, Outcome, SignalReceived
-
-if TYPE_CHECKING:
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp, Program, SignalReader, Wait
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
 
 UNFIT_REASON_CHARS_MAX = 500
 RESERVED_SIGNALS, RESERVED_SIGNALS_BYTES = 1_000, 16 * MIB

@@ -4,10 +4,6 @@ A closed journal takes no receipts. Instead, each of these messages changes its 
 repetition has no effect (OB-5): the waiter no longer waits, or the child has ended or is cancelled.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import ChildResult, ClosePolicyDue
 from fusee.engine.outbox.receiver import (
@@ -18,12 +14,9 @@ from fusee.engine.outbox.receiver import (
     waiting_run,
     watch,
 )
-from fusee.record.kinds import ClosePolicy, OpRef
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.record.kinds import ChildLink
+from fusee.record.kinds import ChildLink, ClosePolicy, OpRef
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import FinishedRun, RunState
 
 _DELIVERY = Delivery(is_repeat=False)
 

@@ -5,10 +5,8 @@ shares a batch with its cause. A longer outbox takes further turns in the ready 
 subject to the log's backpressure and lets the receivers run in between (OB-6).
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
@@ -26,12 +24,9 @@ from fusee.engine.runs.run_state import FinishedRun, Hold, RunState
 from fusee.engine.timers import RELOAD_POSITION
 from fusee.engine.turns.runner import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.journal.links import Links
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.outbox.requests import check_reattached, send_request
+lazy from fusee.journal.links import Links
 
 
 def send_some(core: Core, run: RunState, links: Links) -> int:
@@ -69,8 +64,6 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
 
 def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
-    from fusee.engine.outbox.requests import check_reattached, send_request  # A late import (LI-1).
-
     if links.must_notify and RELOAD_POSITION in run.timers:
         links.is_due = False  # Its parent had no room for it, and that timer repeats the notice.
         return

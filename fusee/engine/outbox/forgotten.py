@@ -1,20 +1,13 @@
 """Find the children that a run's return would terminate without its code saying so (CH-12)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.record.kinds import ClosePolicy
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.program import Program
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.links import Links
-    from fusee.record.kinds import ChildLink
+from fusee.record.kinds import ChildLink, ClosePolicy
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import Program
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.journal.links import Links
 
 NAMES_MAX = 5
 """How many children the diagnostic names."""

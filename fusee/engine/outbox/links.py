@@ -1,25 +1,18 @@
 """Read the links of a run from its journal, and decide what they mean when the run ends."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 import msgspec
 
-from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.journal.links import Links
 from fusee.record.group import OUTBOX
 from fusee.record.kinds import (
+    AnyRecord,
     ChildScheduled,
     MessageScheduled,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.engine.turns.journal_decoder import JournalDecoder
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.engine.turns.journal_decoder import JournalDecoder
 
 
 def read_links(run: RunState | FinishedRun, decoder: JournalDecoder | None = None) -> Links:

@@ -12,15 +12,15 @@ This module does no I/O. `fusee.worker.message_sender` makes the calls.
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import CHANNELS_PER_SHARD_MAX, MESSAGE_CALL_BYTES, MESSAGES_PER_CALL_MAX
 from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.closing import close_policy_for, result_for
-from fusee.engine.outbox.messages import ReopenChild, WatchChild, size_of
+from fusee.engine.outbox.messages import AnyMessage, Receipt, ReopenChild, WatchChild, size_of
 from fusee.engine.outbox.reopening import note_notified, notice_of
 from fusee.engine.outbox.requests import (
     admit,
@@ -30,16 +30,11 @@ from fusee.engine.outbox.requests import (
     watch_of,
 )
 from fusee.record.kinds import ChildLink, ChildScheduled, MessageScheduled, OpKind, OpRef, Status
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.journal.links import Links
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Sequence
-
-    from fusee.engine.core import Core
-    from fusee.engine.outbox.messages import AnyMessage, Receipt
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.links import Links
-
-    Cause = ChildScheduled | MessageScheduled | WatchChild | ReopenChild | OpRef | ChildLink
+type Cause = ChildScheduled | MessageScheduled | WatchChild | ReopenChild | OpRef | ChildLink
 
 
 @dataclass(slots=True, eq=False)

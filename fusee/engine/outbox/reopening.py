@@ -9,9 +9,7 @@ close policy, and ends with `ChildEnded` like the link to an inherited child. Th
 schedule must know of the run, so it gets an update instead of the link (SC-13).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 import msgspec
 from msgspec.structs import replace
@@ -24,7 +22,7 @@ from fusee.engine.outbox.messages import ReopenChild
 from fusee.engine.outbox.results import record_in
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.reserved_ids import is_schedule
-from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.timers import RELOAD_POSITION
 from fusee.record.kinds import (
     ChildLink,
@@ -38,12 +36,7 @@ from fusee.record.kinds import (
     UpdateRequested,
 )
 from fusee.record.schedules import REOPEN_UPDATE, SCHEDULE, ReopenedRun
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.engine.core import Core
 
 NOTICE_AGAIN_US = 5_000_000
 """The pause before a child repeats its notice to a parent that has no room for it."""

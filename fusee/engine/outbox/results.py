@@ -1,25 +1,17 @@
 """Record the outcomes of children and messages in the journal of the run that waits for them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
-from fusee.base.errors import WorkflowCancelled, WorkflowTerminated
+from fusee.base.errors import FuseeError, WorkflowCancelled, WorkflowTerminated
 from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.program import OpResult
 from fusee.engine.runs.control import timed_out
-from fusee.record.kinds import ChildEnded, Completed, Outcome, Status
+from fusee.record.kinds import AnyRecord, ChildEnded, Completed, Outcome, Status
 from fusee.values.failure.encode import encode_failure
-
-if TYPE_CHECKING:
-    from fusee.base.errors import FuseeError
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.journal.links import LinkKey
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.journal.links import LinkKey
 
 
 def arrived(core: Core, outcome: Completed) -> Completed:

@@ -3,17 +3,15 @@
 Only IDs and marks are read. A run's records are decoded when the run is needed.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable
 from itertools import chain
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
 from fusee.engine.runs.run_table import DamagedTable, RunTable
-from fusee.log.batch import DATA, shards_and_contents
+from fusee.log.batch import DATA, Batch, shards_and_contents
 from fusee.record.group import (
     CLOSES,
     DELETES,
@@ -23,18 +21,13 @@ from fusee.record.group import (
     OUTBOX,
     PARKS,
     STARTS,
+    Group,
     decode_records,
     decode_sections,
 )
 from fusee.record.kinds import Closed, Status
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.runs.run_index import RunIndex
-    from fusee.log.batch import Batch
-    from fusee.record.group import Group
+lazy from fusee.engine.residency.timer_index import TimerIndex
+lazy from fusee.engine.runs.run_index import RunIndex
 
 
 class Recovery:

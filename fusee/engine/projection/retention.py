@@ -5,24 +5,24 @@ deletes the same rows at the same batch. The last ordinal of each ID is kept, be
 keys must never repeat. So are its newest requests, which must not start a run again (ID-5).
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Mapping
 from itertools import batched
 from struct import Struct
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import Annotated, NamedTuple
 
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.projection.fold import DIGEST_BYTES, DIGEST_SPACE, LONG_TAG, digest_of
-from fusee.log.batch import sections
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from fusee.base.clock_corrections import ClockCorrections
-    from fusee.engine.projection.fold import RunRow, StoreState
-    from fusee.log.batch import Batch
+from fusee.engine.projection.fold import (
+    DIGEST_BYTES,
+    DIGEST_SPACE,
+    LONG_TAG,
+    RunRow,
+    StoreState,
+    digest_of,
+)
+from fusee.log.batch import Batch, sections
+lazy from fusee.base.clock_corrections import ClockCorrections
 
 GONE_AT_ONCE_MAX = 20_000
 """How many runs one mark deletes, earliest expiry first. All replicas must agree on this number, so

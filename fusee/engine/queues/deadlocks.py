@@ -5,30 +5,22 @@ It never visits a backlog, and needs neither code nor key, so a server can do it
 only the deadlocks that no loan of a slot can end (QU-17).
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.outbox.links import read_links
 from fusee.engine.queues.loans import Loan, LoanPlanner
-from fusee.engine.queues.policy import RunKey
+from fusee.engine.queues.policy import QueuePolicy, RunKey
 from fusee.engine.queues.wait_graph import Wait, cycles_in, find_blocked
 from fusee.engine.runs.run_state import RunState
-from fusee.journal.pieces import pieces
+from fusee.journal.pieces import Scan, pieces
 from fusee.record.group import last_queued
-from fusee.record.kinds import QueueStage
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.engine.queues.policy import QueuePolicy
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.journal.pieces import Scan
-    from fusee.record.kinds import ChildLink, Queued
+from fusee.record.kinds import ChildLink, Queued, QueueStage
+lazy from fusee.engine.runs.run_table import RunTable
 
 CYCLES_MAX = 10
 MEMBERS_MAX = 20

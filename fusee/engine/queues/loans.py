@@ -7,20 +7,16 @@ another of its descendants ran meanwhile, so a search makes at most one loan bel
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.queues.policy import RunKey, Waiter
+from fusee.engine.queues.policy import QueuePolicy, RunKey, Waiter
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.run_state import RunState
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from fusee.engine.queues.policy import QueuePolicy
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.journal.pieces import Scan
-    from fusee.record.kinds import Queued
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.journal.pieces import Scan
+lazy from fusee.record.kinds import Queued
 
 
 class Loan(NamedTuple):

@@ -8,19 +8,14 @@ A *sweep* stands in a ring for the lanes that are only in the store: all of them
 reign, and later those that did not fit. It gives each of them one turn (QU-5).
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, deque
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Collection
+from typing import NamedTuple
 
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import QUEUE_KEY_SPACE
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from fusee.engine.runs.run_index import StoredQueues
-    from fusee.record.kinds import Queued, QueueRule
+lazy from fusee.engine.runs.run_index import StoredQueues
+lazy from fusee.record.kinds import Queued, QueueRule
 
 RunKey = tuple[str, int]
 """Workflow ID and ordinal."""

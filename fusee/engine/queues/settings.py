@@ -5,8 +5,6 @@ what the code last declared, so a backlog drains after a deploy has removed its 
 knows the queues without a worker.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import asdict, replace
 
 from fusee.base.limits import LIMIT_REQUESTS_KNOWN

@@ -4,16 +4,11 @@ A node is *blocked* if enough of the nodes that it waits for are. A run that awa
 children needs all of them to be blocked, and a bound of a queue as many runs as it has slots.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
-from collections.abc import Hashable
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from fusee.journal.pieces import Scan
+lazy from fusee.journal.pieces import Scan
 
 
 class Wait[N: Hashable](NamedTuple):

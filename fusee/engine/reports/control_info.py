@@ -1,20 +1,14 @@
 """Describe the control state of a run: its memo, its status text and the requests to it."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from fusee.base.durations import instant
-from fusee.record.kinds import Action, Controlled, Reset, Resumed, SignalReceived
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import Action, AnyRecord, Controlled, Reset, Resumed, SignalReceived
+lazy from fusee.journal.history import History
 
 EVENTS_MAX = 20
 """How many of the newest control events a description lists."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
 from math import inf
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -42,10 +42,8 @@ from fusee.record.kinds import (
 from fusee.values.codec.exact import plain_payload
 from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.recorded import FailureInfo
-
-if TYPE_CHECKING:
-    from fusee.journal.machine import JournalLimits
-    from fusee.values.failure.report import FailureReader
+lazy from fusee.journal.machine import JournalLimits
+lazy from fusee.values.failure.report import FailureReader
 
 BUILDS_MAX = 20
 """How many changes of its build the description of a run lists."""
@@ -441,8 +439,6 @@ def _state(
 
 
 def _failure_reader(*chars_max: int) -> FailureReader:
-    from fusee.values.failure.report import FailureReader  # A late import (LI-1).
-
     return FailureReader(*chars_max)
 
 

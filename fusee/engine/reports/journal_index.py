@@ -4,13 +4,11 @@ The index reads each turn once. It remembers which turns concern each operation,
 those records that a description of the run still needs.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import deque
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -26,6 +24,8 @@ from fusee.base.limits import (
 )
 from fusee.engine.reports.control_info import EVENTS_MAX, event_of
 from fusee.engine.reports.describe import (
+    PendingOperation,
+    RunInfo,
     describe_history,
     failed_attempt,
     shortened,
@@ -36,12 +36,13 @@ from fusee.engine.reports.journal_entries import entries_of, result_base_of
 from fusee.engine.reports.link_info import ChildInfo, children_in
 from fusee.engine.reports.page_types import JournalPage, PageOperation
 from fusee.engine.reports.real_times import in_real_time
-from fusee.journal.history import add_record, build_history
+from fusee.journal.history import History, add_record, build_history
 from fusee.journal.links import Links
 from fusee.record.attributes import changed, values_of
 from fusee.record.group import encode_journal
 from fusee.record.kinds import (
     CANCEL_POSITION,
+    AnyRecord,
     AttemptFailed,
     AttributesReplaced,
     ChildStarted,
@@ -57,17 +58,10 @@ from fusee.record.kinds import (
     Status,
 )
 from fusee.values.failure.report import MESSAGE_CHARS_MIN, FailureReader
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.engine.reports.describe import PendingOperation, RunInfo
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.history import History
-    from fusee.journal.machine import JournalLimits
-    from fusee.record.encryption.turns import TurnCodec
-    from fusee.record.kinds import AnyRecord
-    from fusee.values.failure.recorded import FailureInfo
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.journal.machine import JournalLimits
+lazy from fusee.record.encryption.turns import TurnCodec
+lazy from fusee.values.failure.recorded import FailureInfo
 
 _SIGNAL, _STEP, _UPDATE = Outcome.SIGNAL, OpKind.STEP, OpKind.UPDATE
 _OF_OPERATION = (Scheduled, Drawn, Described, Completed, Delivered, AttemptFailed, Patched)

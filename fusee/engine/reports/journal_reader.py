@@ -1,8 +1,6 @@
 """Read pages of journals through a small cache of their indexes."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from msgspec.structs import replace
 
@@ -17,11 +15,9 @@ from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.encryption.turns import NO_KEYS
 from fusee.record.group import split_journal
 from fusee.record.kinds import Status
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.page_types import JournalPage
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.journal.machine import JournalLimits
+lazy from fusee.engine.reports.page_types import JournalPage
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.journal.machine import JournalLimits
 
 _Key = tuple[str, int, bool]
 """A run's ID and ordinal, and whether its encrypted data is hidden."""

@@ -1,26 +1,21 @@
 """The fields of a run's description that concern its parent and its children."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypedDict
+from collections.abc import Iterator, Sequence
+from typing import TypedDict
 
 import msgspec
 
 from fusee.base.limits import TREE_RUNS_MAX
 from fusee.journal.links import Links
 from fusee.record.kinds import (
+    AnyRecord,
     ChildrenInherited,
     ChildReopened,
     ChildScheduled,
     ChildStarted,
     ClosePolicy,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.journal.history import History
 
 
 class ChildInfo(msgspec.Struct, frozen=True):

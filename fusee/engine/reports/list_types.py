@@ -1,7 +1,5 @@
 """Requests and results for listing and counting runs. `fusee.search` has the query language."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The results of the requests whose cost does not grow with a journal or with the store."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Literal, NamedTuple
 

@@ -1,16 +1,11 @@
 """Give the records of a report their real times, after a correction of group time (TM-4)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
-from fusee.record.kinds import SCHEDULED_DATE, Scheduled
-
-if TYPE_CHECKING:
-    from fusee.base.clock_corrections import ClockCorrections
-    from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import SCHEDULED_DATE, AnyRecord, Scheduled
+lazy from fusee.base.clock_corrections import ClockCorrections
 
 _TIME_FIELDS = frozenset({"at_us", "due_us", "start_us", "deadline_us"})
 

@@ -4,20 +4,13 @@ Such a signal stays buffered, because the run may wait for it later. But when a 
 client sends it, the usual cause is a misspelt name or a value of the wrong type.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.durations import instant
 from fusee.base.language import is_host
 from fusee.engine.reports.describe import PendingOperation, RunInfo, UnreadSignal, status_word
-from fusee.engine.runs.run_state import RunState
-
-if TYPE_CHECKING:
-    from fusee.base.clock_corrections import ClockCorrections
-    from fusee.engine.program import Program, SignalReader
-    from fusee.engine.runs.run_state import FinishedRun, Signals
-    from fusee.record.kinds import SignalReceived
+from fusee.engine.runs.run_state import FinishedRun, RunState, Signals
+lazy from fusee.base.clock_corrections import ClockCorrections
+lazy from fusee.engine.program import Program, SignalReader
+lazy from fusee.record.kinds import SignalReceived
 
 NAMED_WAITS_MAX = 20
 

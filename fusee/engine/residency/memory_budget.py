@@ -7,19 +7,13 @@ The budget adds no cost to a step. Existing counters give an upper bound of the 
 the runs are weighed one by one only when that bound reaches the budget.
 """
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
-from typing import TYPE_CHECKING
 
 from fusee.base.durations import LATEST_US
-from fusee.engine.residency.park import can_park
+from fusee.engine.residency.park import RunParker, can_park
 from fusee.engine.residency.weight import COPIES, WAITING_BYTES, weight_of
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.residency.park import RunParker
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
 
 STAY_US = 1_000_000
 """A run that had a turn this recently is never parked for the budget."""

@@ -5,26 +5,19 @@ it does not run again (LD-6). But a step that has written to a stream, or that t
 cancelled, runs again on each new primary. The reports let `crash_loop` find such a step.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from fusee.base.durations import LATEST_US
 from fusee.engine.residency.crash_loop import TrialStart
 from fusee.engine.runs.lifecycle import reload
-from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_state import RunState, records_of
 from fusee.journal.history import add_stall
 from fusee.journal.stalls import BLAME_MAX, STALLS_OF_A_SUSPECT, is_proven
 from fusee.record.kinds import Stalled
-from fusee.wire.calls import Stall, StepOutcome
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.wire.calls import StepAttempt
+from fusee.wire.calls import Stall, StepAttempt, StepOutcome
+lazy from fusee.engine.core import Core
 
 
 class StalledReign(NamedTuple):

@@ -12,24 +12,18 @@ A standalone engine replays its unparked runs as it finds them, without reading 
 first. It therefore withholds every overdue timer until those runs are replayed.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
+from collections.abc import Iterator
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from fusee.engine.runs.lifecycle import is_loading
-from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.engine.core import Core
-    from fusee.engine.residency.park import RunParker
-    from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.runs.run_state import FinishedRun
-    from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.residency.park import RunParker
+lazy from fusee.engine.residency.timer_index import TimerIndex
+lazy from fusee.engine.runs.run_table import RunTable
 
 REPLAYS_MAX = 8
 _BEFORE_ALL = TimerKey(0, 0, "", 0, PREFETCH_POSITION)

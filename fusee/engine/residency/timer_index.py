@@ -4,18 +4,12 @@ A backup runs no workflow code, and cancelling a timer leaves no record. A due t
 therefore only a reason to replay a run early, never proof that its timer should fire.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.engine.timers import TimerKey
 from fusee.record.group import decode_records
 from fusee.record.kinds import AttemptFailed, Completed, Scheduled
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class TimerIndex:

@@ -1,11 +1,6 @@
 """Estimate the memory that a run takes."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 RUN_BYTES = 3_000
 TURN_BYTES = 50

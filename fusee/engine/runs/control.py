@@ -7,34 +7,26 @@ starts no step, and the paths of other runs need no check for that (CT-4). One t
 `fusee.engine.commands` has the requests that change the state.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 from msgspec.structs import replace
 
 from fusee.base.errors import WorkflowTimedOut
-from fusee.engine.program import OpResult
-from fusee.engine.runs.run_state import RunControl, records_of
+from fusee.engine.program import OpResult, Program, RunOutcome
+from fusee.engine.runs.run_state import RunControl, RunState, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import ControlState, read_control
 from fusee.record.group import ONE_RECORD
 from fusee.record.kinds import (
     CANCEL_POSITION,
     Action,
+    AnyRecord,
     Closed,
     Controlled,
     Outcome,
     Status,
 )
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.program import Program, RunOutcome
-    from fusee.engine.runs.run_state import RunState
-    from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.engine.core import Core
+lazy from fusee.journal.history import History
 
 TIMEOUT_REASON = "the run reached its time limit"
 QUEUE_TIMEOUT_REASON = "the run got no slot of its queue within its queue_timeout"

@@ -4,10 +4,6 @@ At the deadline the run is cancelled, so that its code can clean up. If it is st
 grace period, it is closed without its code (CT-6).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.runs.control import (
     TIMEOUT_REASON,
@@ -17,10 +13,8 @@ from fusee.engine.runs.control import (
 )
 from fusee.engine.runs.next_start import is_unreadable
 from fusee.record.kinds import Status
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
 
 
 def control_timer_fired(core: Core, run: RunState) -> None:

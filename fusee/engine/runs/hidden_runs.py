@@ -5,49 +5,44 @@ and ends in one group, and is kept until the ticket that replaces it deletes it.
 leave these runs out, and no client can name them.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Sequence
+from typing import TypeVar
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
-from fusee.engine.runs.run_state import records_of
-from fusee.engine.runs.run_table import CLOCK_ID
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.run_table import CLOCK_ID, RunTable
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
-from fusee.record.kinds import ClockCorrected, Closed, Started, Status
+from fusee.record.kinds import (
+    AuditPage,
+    BuildsServed,
+    CallStored,
+    ClockCorrected,
+    Closed,
+    FleetsChanged,
+    LeasesChanged,
+    LimitsChanged,
+    NamespaceChosen,
+    QueuesChanged,
+    RatesUsed,
+    Started,
+    Status,
+)
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.commit_log import CommitLog
+lazy from fusee.engine.gate import Gate
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from fusee.base.ids import Ticket
-    from fusee.engine.commit_log import CommitLog
-    from fusee.engine.gate import Gate
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.kinds import (
-        AuditPage,
-        BuildsServed,
-        CallStored,
-        ClockCorrected,
-        FleetsChanged,
-        LeasesChanged,
-        LimitsChanged,
-        NamespaceChosen,
-        QueuesChanged,
-        RatesUsed,
-    )
-
-    HiddenRecord = (
-        AuditPage
-        | BuildsServed
-        | CallStored
-        | ClockCorrected
-        | FleetsChanged
-        | LeasesChanged
-        | LimitsChanged
-        | NamespaceChosen
-        | QueuesChanged
-        | RatesUsed
-    )
+type HiddenRecord = (
+    AuditPage
+    | BuildsServed
+    | CallStored
+    | ClockCorrected
+    | FleetsChanged
+    | LeasesChanged
+    | LimitsChanged
+    | NamespaceChosen
+    | QueuesChanged
+    | RatesUsed
+)
 
 R = TypeVar("R", bound="HiddenRecord")
 

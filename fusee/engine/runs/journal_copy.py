@@ -9,25 +9,18 @@ A journal can be far larger than a group, so a crash or a failover may keep only
 The next reign appends the rest before anything else can reach the run (RE-3).
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.encryption.policy import unreadable_hold
 from fusee.engine.runs.lifecycle import hold
-from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import DESCRIBES, INHERITED
-from fusee.record.kinds import Described
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import FinishedRun, RunState
-    from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import AnyRecord, Described
+lazy from fusee.engine.core import Core
+lazy from fusee.journal.prefix import prefix_of
 
 NOT_COPIED = "the copy of the previous run's journal was interrupted and cannot be completed"
 
@@ -80,8 +73,6 @@ def finish_copy(core: Core, run: RunState) -> None:
     except UnreadableTurn as error:
         hold(core, run, unreadable_hold(run, error.unreadable))
         return
-    from fusee.journal.prefix import prefix_of  # A late import (LI-1).
-
     copy, done = prefix_of(records, run.reset).records, run.groups[1:]
     copied = [record for index in range(len(done)) for record in run.turn(index + 1)]
     if copied == copy[: sum(run.reset.groups[: len(done)])]:

@@ -1,19 +1,11 @@
 """Find the run that a request refers to, or build the refusal."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.base.errors import RunNotFound, WorkflowFinished
+from fusee.base.errors import FuseeError, RunNotFound, WorkflowFinished
 from fusee.engine.runs.run_index import IndexMiss
-from fusee.engine.runs.run_state import FinishedRun
-
-if TYPE_CHECKING:
-    from fusee.base.errors import FuseeError
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.runs.run_table import RunTable
+from fusee.engine.runs.run_state import FinishedRun, RunState
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_table import RunTable
 
 
 class CommandRefusal(Exception):

@@ -4,24 +4,17 @@ The open run holds that start as a `NextStart` record, and passes it on to a run
 resets it. The next run starts under the ticket that ends the chain, so no input is lost (QU-10).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US
 from fusee.base.version import __version__
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.group import STARTS
-from fusee.record.kinds import Configured, Queued, QueueStage, Started
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.turn_split import Part
-    from fusee.journal.control import ControlState
-    from fusee.record.kinds import AnyRecord, NextStart
+from fusee.record.kinds import AnyRecord, Configured, NextStart, Queued, QueueStage, Started
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.turns.turn_split import Part
+lazy from fusee.journal.control import ControlState
 
 
 def is_unreadable(state: ControlState) -> bool:

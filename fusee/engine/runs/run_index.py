@@ -8,18 +8,15 @@ is up to date in the store. The rules are in docs/internals/store.md.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from collections.abc import Callable, Collection, Container, Iterator
+from typing import NamedTuple, Protocol
 
 import msgspec
 
 from fusee.base.checksum import NO_HASH
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Container, Iterator
-
-    from fusee.engine.projection.fold import RunRow
-    from fusee.record.items import StreamTotals
-    from fusee.record.kinds import Status
+lazy from fusee.engine.projection.fold import RunRow
+lazy from fusee.record.items import StreamTotals
+lazy from fusee.record.kinds import Status
 
 
 class StoredRun(msgspec.Struct, frozen=True, gc=False):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -23,35 +23,29 @@ from fusee.record.group import (
 )
 from fusee.record.kinds import (
     AnyRecord,
+    AttemptBegun,
+    AttemptFailed,
     Closed,
+    CompletionStarted,
     Continues,
     Encrypted,
+    Heartbeat,
     Parked,
     Reset,
     SignalReceived,
     Stage,
     Started,
+    StartMeaning,
     Status,
+    StepWriter,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
-    from fusee.engine.runs.update_index import UpdateIndex
-    from fusee.engine.turns.journal_decoder import JournalDecoder
-    from fusee.journal.control import ControlState
-    from fusee.journal.links import Links
-    from fusee.journal.time_reads import TimeHints
-    from fusee.record.items import StreamTotals
-    from fusee.record.kinds import (
-        AttemptBegun,
-        AttemptFailed,
-        CompletionStarted,
-        Heartbeat,
-        StartMeaning,
-        StepWriter,
-    )
+lazy from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
+lazy from fusee.engine.runs.update_index import UpdateIndex
+lazy from fusee.engine.turns.journal_decoder import JournalDecoder
+lazy from fusee.journal.control import ControlState
+lazy from fusee.journal.links import Links
+lazy from fusee.journal.time_reads import TimeHints
+lazy from fusee.record.items import StreamTotals
 
 _NO_TICKET = Ticket(0)
 

@@ -7,29 +7,20 @@ Memory holds the runs whose code is loaded, and those whose last groups the stor
 yet (RS-2). Every other run is read from the store on demand.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Callable, Container, Iterator
 from math import inf
-from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.ids import Ordinal, ShardId
-from fusee.engine.runs.run_index import NothingStored
-from fusee.engine.runs.run_state import FinishedRun, RunState
+from fusee.engine.runs.run_index import NothingStored, RunIndex, StoredRun
+from fusee.engine.runs.run_state import FinishedRun, Hold, RunState
 from fusee.engine.timers import PARKED_POSITION, TimerKey
 from fusee.record.encryption.turns import TurnCodec
 from fusee.record.group import encode_journal, split_journal
-from fusee.record.kinds import Status
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterator
-
-    from fusee.engine.runs.run_index import RunIndex, StoredRun
-    from fusee.engine.runs.run_state import Hold
-    from fusee.engine.streams.tail import ItemTail
-    from fusee.record.items import StreamTotals
-    from fusee.record.kinds import Started
+from fusee.record.kinds import Started, Status
+lazy from fusee.engine.streams.tail import ItemTail
+lazy from fusee.record.items import StreamTotals
 
 PAGE_RUNS = 200
 """How many stored runs `RunTable.all` reads at a time."""
@@ -420,8 +411,6 @@ class RunTable:
     def open_tail(self) -> ItemTail:
         """Return `tail`, which the first item or the first reader makes."""
         if self.tail is None:
-            from fusee.engine.streams.tail import ItemTail  # A late import (LI-1).
-
             self.tail = ItemTail(self.stream_totals)
         return self.tail
 

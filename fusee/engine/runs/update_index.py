@@ -4,10 +4,8 @@ The recorded part is read from the run's groups, so it is the same whether or no
 memory. It is built when the first call needs it, and later reads only the new groups.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -15,6 +13,7 @@ from fusee.base.checksum import hash128
 from fusee.base.limits import UPDATES_KNOWN_MAX
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import (
+    AnyRecord,
     Closed,
     Completed,
     OpKind,
@@ -26,11 +25,6 @@ from fusee.record.kinds import (
     UpdatesKnown,
 )
 from fusee.values.codec.difference import Difference
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from fusee.record.kinds import AnyRecord
 
 UPDATE_TURN = ""
 """The item in a run's inbox that asks for a turn for its oldest waiting update. The other strings

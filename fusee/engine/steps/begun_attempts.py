@@ -4,17 +4,11 @@ The function is called only after that record is committed. An engine that finds
 an outcome fails the attempt instead of calling the function again (AO-1).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.errors import StepInterrupted
 from fusee.engine.runs.run_state import AttemptState
 from fusee.record.kinds import AttemptBegun
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.steps.step_task import StepTask
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.step_task import StepTask
 
 
 def record_begin(core: Core, task: StepTask, token: str = "") -> bool:

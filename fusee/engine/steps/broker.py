@@ -19,12 +19,11 @@ Time is counted in ticks, so a broker whose process was suspended lets no lease 
 docs/internals/remote-steps.md has the rules.
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, deque
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -33,14 +32,8 @@ from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.measurements import PoolUsage
 from fusee.engine.steps.last_calls import LastCalls
 from fusee.engine.steps.passed_pools import PassedPools
-from fusee.engine.steps.permits import LimitUse
-from fusee.wire.calls import OfferEvent
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.engine.steps.permits import PermitTable
-    from fusee.wire.calls import FinishStatus, Offer, OfferEventKind, StepPoll
+from fusee.engine.steps.permits import LimitUse, PermitTable
+from fusee.wire.calls import FinishStatus, Offer, OfferEvent, OfferEventKind, StepPoll
 
 TICKS_PER_LEASE = 6
 WAIT_TICKS = 2

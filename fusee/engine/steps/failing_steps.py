@@ -1,16 +1,10 @@
 """Describe a step that keeps failing (ST-13)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.encode import raise_site
-
-if TYPE_CHECKING:
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.record.kinds import AttemptFailed
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.record.kinds import AttemptFailed
 
 WARNED_ATTEMPT_MIN = 3
 """A step that is retried after this attempt keeps failing."""

@@ -8,13 +8,9 @@ A busy step worker would never qualify, so one for each waiting call is *drained
 attempts. All of this needs only the name in each poll, so it protects step workers in any language.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.wire.calls import Offer, StepPoll
+lazy from fusee.wire.calls import Offer, StepPoll
 
 
 @dataclass(slots=True)

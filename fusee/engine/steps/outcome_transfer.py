@@ -8,11 +8,9 @@ each against its own journal and records those that are still wanted (LD-7). Thi
 decisions; `fusee.client.outcome_forwarder` moves the outcomes between the replicas.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -42,13 +40,9 @@ from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.encode import encode_failure
 from fusee.values.failure.recorded import name_of_class
 from fusee.wire.calls import NextAttempt, Stall, StepAttempt, StepOutcome
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-
-    from fusee.engine.commit_log import AtomicGroup
-    from fusee.engine.core import Core
-    from fusee.engine.steps.step_task import StepTask
+lazy from fusee.engine.commit_log import AtomicGroup
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.step_task import StepTask
 
 AttemptResult = OpResult | Completed | AttemptFailed
 """How an attempt ended, after the retry policy: the outcome of its step, or a retry."""

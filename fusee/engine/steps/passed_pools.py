@@ -1,11 +1,6 @@
 """Know which pools have a step worker that no deploy check keeps from work (RP-20)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from fusee.wire.calls import StepPoll
+lazy from fusee.wire.calls import StepPoll
 
 
 class PassedPools:

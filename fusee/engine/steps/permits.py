@@ -16,20 +16,17 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator
 from heapq import heapify, heappop, heappush
 from itertools import count
-from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
+from typing import Literal, NamedTuple, Protocol
 
 import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import LIMIT_NAMES_MAX, PERMIT_MISSES_MAX, RATE_UNRECORDED_NS_MAX
 from fusee.engine.reports.control_info import ControlEvent
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from fusee.record.kinds import LimitRule
+lazy from fusee.record.kinds import LimitRule
 
 
 class LimitUse(NamedTuple):

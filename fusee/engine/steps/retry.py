@@ -4,10 +4,6 @@ The decision becomes an `AttemptFailed` record with the due time of the next att
 outcome. Live code receives the exception decoded from its record, so it sees what a replay sees.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.durations import LATEST_US
@@ -24,17 +20,13 @@ from fusee.base.errors import (
 from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
 from fusee.base.run_rules import call_at_level
-from fusee.engine.program import OpResult
-from fusee.engine.runs.run_state import Forwarded
+from fusee.engine.program import OpResult, RandomSource
+from fusee.engine.runs.run_state import AttemptState, Forwarded
 from fusee.record.kinds import AttemptFailed, Outcome
 from fusee.values.failure.encode import decode_failure, encode_failure
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.program import RandomSource
-    from fusee.engine.runs.run_state import AttemptState
-    from fusee.engine.steps.step_task import RetryPolicy, StepTask
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.step_task import RetryPolicy, StepTask
 
 _NEVER: tuple[type[BaseException], ...] = (
     NonRetryable,

@@ -7,18 +7,15 @@ outcome.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from collections.abc import Callable, Collection
+from contextvars import Context
+from typing import Any, Literal, Protocol
 
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-    from contextvars import Context
-
-    from fusee.engine.steps.permits import LimitUse
-    from fusee.record.kinds import AttemptBegun, Started
+lazy from fusee.engine.steps.permits import LimitUse
+lazy from fusee.record.kinds import AttemptBegun, Started
 
 
 class RetryPolicy(Protocol):

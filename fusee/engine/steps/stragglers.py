@@ -7,20 +7,16 @@ attempt ends when its outcome arrives (`outcome_transfer.accept`), or when it is
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.engine.ops.completion import finish_start
 from fusee.engine.runs.lifecycle import reload
-from fusee.engine.runs.run_state import AttemptState, Awaited
+from fusee.engine.runs.run_state import AttemptState, Awaited, RunState
 from fusee.engine.steps.outcome_transfer import pending_attempts
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.steps.step_task import OnCancel, StepCall
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.step_task import OnCancel, StepCall
 
 
 @dataclass(frozen=True, slots=True)

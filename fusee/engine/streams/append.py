@@ -3,22 +3,15 @@
 The caller checks the format level and the run's bounds, and that the engine may append.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.record.group import ENCODED_MARKS, ITEMS, encode_records
-from fusee.record.items import StreamTotals, pack
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.record.items import Write
-    from fusee.record.kinds import AnyRecord
+from fusee.record.items import StreamTotals, Write, pack
+lazy from fusee.base.ids import Ticket
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.record.kinds import AnyRecord
 
 _MARK = ENCODED_MARKS[ITEMS]
 

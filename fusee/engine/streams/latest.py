@@ -1,11 +1,9 @@
 """Find the newest item of a stream that no restart marker has made void (IT-10), without a key."""
 
-from __future__ import annotations
-
 from collections import Counter
+from collections.abc import Generator, Iterator
 from functools import cached_property
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -15,14 +13,9 @@ from fusee.engine.streams.read import MissingRun, groups_after, is_chain, newest
 from fusee.engine.streams.reset_markers import reset_markers
 from fusee.engine.streams.tail import STORED_RESULT
 from fusee.record.group import decode_records
-from fusee.record.items import StreamTotals, offset_of
+from fusee.record.items import StreamInfo, StreamTotals, offset_of
 from fusee.record.kinds import Completed, Heartbeat, ItemsWritten, Status, StepWriter
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
-
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.items import StreamInfo
+lazy from fusee.engine.runs.run_table import RunTable
 
 WINDOW_ENTRIES = 256
 """How many entries the search reads between two pauses."""

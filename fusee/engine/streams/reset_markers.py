@@ -3,23 +3,16 @@
 The markers are not stored. They follow from the journals of closed runs, without a key.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Iterable
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from fusee.engine.reports.page_types import ItemEntry
 from fusee.engine.runs.run_state import records_of
 from fusee.journal.prefix import prefix_of
 from fusee.record.items import offset_of
-from fusee.record.kinds import Completed, Status, StepWriter, TurnWritten
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.record.kinds import AnyRecord, Reset
+from fusee.record.kinds import AnyRecord, Completed, Reset, Status, StepWriter, TurnWritten
+lazy from fusee.engine.runs.run_table import RunTable
 
 
 def reset_markers(

@@ -4,17 +4,12 @@ The tail never holds an undecided group, so a deposed primary has nothing to und
 long as the store's lag, which backpressure bounds (RS-10, RS-25).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.record.group import decode_records
 from fusee.record.items import StreamTotals
 from fusee.record.kinds import ItemsWritten
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 STORED_RESULT = "stored"
 """As a writer, it says that the step has found the result of a call in an earlier run (IT-10)."""

@@ -4,18 +4,10 @@ The code receives each outcome in a turn. If the code cannot run (the run is hel
 replaying, or the engine is draining), the outcome is recorded as undelivered and delivered later.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.engine.program import OpResult
-from fusee.engine.runs.run_state import newest_records
-from fusee.record.kinds import CANCEL_POSITION, Completed, OpKind, Outcome, Scheduled
-
-if TYPE_CHECKING:
-    from fusee.engine.core import Core
-    from fusee.engine.runs.run_state import RunState
-    from fusee.record.kinds import AnyRecord
+from fusee.engine.runs.run_state import RunState, newest_records
+from fusee.record.kinds import CANCEL_POSITION, AnyRecord, Completed, OpKind, Outcome, Scheduled
+lazy from fusee.engine.core import Core
 
 
 def has_arrived(run: RunState, position: int) -> bool:

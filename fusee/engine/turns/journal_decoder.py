@@ -1,22 +1,14 @@
 """Decode a long journal in pieces, between which the run may get more records (BG-4)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
 from fusee.base.limits import KIB
-from fusee.journal.history import DamagedJournal, add_turns, finish_history
-from fusee.record.encryption.turns import UnreadableTurn
+from fusee.journal.history import DamagedJournal, History, add_turns, finish_history
+from fusee.record.encryption.turns import TurnCodec, UnreadableTurn
 from fusee.record.group import encode_journal
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.journal.history import History
-    from fusee.record.encryption.turns import TurnCodec
-    from fusee.record.kinds import AnyRecord
+lazy from fusee.record.kinds import AnyRecord
 
 PIECE_TURNS_MAX = 16
 PIECE_BYTES_MAX = 128 * KIB

@@ -7,18 +7,13 @@ queued, so it stays in memory, and whatever reaches it finds a run that waits fo
 ends by putting its run back into the ready queue, where the scheduler handles what has happened.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.core import Core
-    from fusee.engine.program import Program
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.turns.journal_decoder import JournalDecoder
+lazy from fusee.engine.core import Core
+lazy from fusee.engine.program import Program
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.turns.journal_decoder import JournalDecoder
 
 
 def decoder_if_long(core: Core, run: RunState, *, is_report: bool = False) -> JournalDecoder | None:
@@ -27,8 +22,6 @@ def decoder_if_long(core: Core, run: RunState, *, is_report: bool = False) -> Jo
     is_long = len(groups) > turns_max or sum(map(len, groups)) > core.background.short_bytes_max
     if not is_long or core.background.wake is None:
         return None
-    from fusee.engine.turns.journal_decoder import JournalDecoder  # A late import (LI-1).
-
     return JournalDecoder(run.codec, run.head, groups, turns_max, is_report=is_report)
 
 

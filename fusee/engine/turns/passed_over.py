@@ -5,16 +5,10 @@ three SDKs refused a signal with an unknown key. It must not satisfy a later wai
 accept such keys.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.record.kinds import OpKind, Outcome, Scheduled
-
-if TYPE_CHECKING:
-    from fusee.engine.program import Program
-    from fusee.engine.runs.run_state import RunState, Signals
-    from fusee.journal.history import History
+lazy from fusee.engine.program import Program
+lazy from fusee.engine.runs.run_state import RunState, Signals
+lazy from fusee.journal.history import History
 
 
 def find_passed_over(history: History, signals: Signals, program: Program) -> frozenset[int]:

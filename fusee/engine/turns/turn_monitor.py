@@ -5,13 +5,9 @@ what it sees with its previous sample, and reports a slow turn in `blocked`. The
 between turns, so only the engine's own thread ever holds a run (T-9).
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 
 class TurnMonitor:

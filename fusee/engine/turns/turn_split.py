@@ -7,20 +7,12 @@ turn. No output that depends on the turn leaves before its last group is committ
 The receiver's record of a message always shares a ticket with the sender's `Completed` record.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
 
 from fusee.base.limits import GROUP_BYTES_MAX, ID_BYTES_MAX
 from fusee.record.group import encode_records
-from fusee.record.kinds import IMMEDIATE_MARKS, Completed
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.engine.runs.run_state import RunState
-    from fusee.record.kinds import AnyRecord, SignalReceived
+from fusee.record.kinds import IMMEDIATE_MARKS, AnyRecord, Completed, SignalReceived
+lazy from fusee.engine.runs.run_state import RunState
 
 HEAD_BYTES_MAX = ID_BYTES_MAX + 64
 CHUNK_BYTES_MAX = GROUP_BYTES_MAX - 2 * HEAD_BYTES_MAX

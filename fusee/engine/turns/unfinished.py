@@ -1,20 +1,13 @@
 """Report the work that the end of a run would cut off."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.engine.ops import HANDLERS
-from fusee.engine.program import OpResult
+from fusee.engine.program import OpResult, PendingOp, Program
 from fusee.record.kinds import OpKind, Outcome, Status
 from fusee.values.failure.brief import describe_failure
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.engine.program import PendingOp, Program
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 _CHILD_ENDS = ("WorkflowCancelled", "WorkflowTerminated", "WorkflowTimedOut")
 """The errors of a child that has run. Any other without a run's number is a refused start."""

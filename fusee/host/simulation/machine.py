@@ -1,10 +1,9 @@
 """The simulation of one seed: its machine, the program's open calls, and the checks."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -15,7 +14,7 @@ from fusee.host.calls import CALLS_MAX, Calls
 from fusee.host.codecs import Codecs
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing
-from fusee.host.messages.simulation import SimulationReport
+from fusee.host.messages.simulation import SimulationFields, SimulationReport
 from fusee.host.simulation.steps import Proxies, StepNews, Steps
 from fusee.host.simulation.world import HostWorld, WorldTarget
 from fusee.host.time_skipping import margin_us
@@ -23,24 +22,18 @@ from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.record.kinds import Status
 from fusee.replay.runs import Replay, ReplayOptions
-from fusee.runtime.config import policy_of
+from fusee.runtime.config import EngineConfig, policy_of
 from fusee.sdk.registry import Registry
 from fusee.testing import report
 from fusee.testing.faults import Faults
 from fusee.testing.simulator import SIZES, IdleWatcher
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import Settings
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.runs.run_state import RunState
-    from fusee.host.messages.simulation import SimulationFields
-    from fusee.host.simulation.pipe import SimulationPipe
-    from fusee.runtime.config import EngineConfig
-    from fusee.runtime.lifecycle import Runtime
-    from fusee.testing.world.process import Process
-    from fusee.testing.world.scheduler import Event
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.host.simulation.pipe import SimulationPipe
+lazy from fusee.runtime.lifecycle import Runtime
+lazy from fusee.testing.world.process import Process
+lazy from fusee.testing.world.scheduler import Event
 
 REST_US = 900
 """The machine is at rest if no event is due within this time. A restart takes less."""

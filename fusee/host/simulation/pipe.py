@@ -1,20 +1,14 @@
 """The pipe of a simulation, which no event loop drives."""
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable, Container
 from itertools import count
-from typing import TYPE_CHECKING
 from uuid import UUID
+lazy from random import Random
 
 from fusee.host.messages import commands, events, outgoing
 from fusee.host.pipe import Pipe
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container
-    from random import Random
-
-    from fusee.host.messages.incoming import AnyMessage, Commands
+lazy from fusee.host.messages.incoming import AnyMessage, Commands
 
 SEEDED_DRAWS = 100
 """How many new random numbers, and how many new UUIDs, each load of a run gets from the seed."""

@@ -8,14 +8,11 @@ reading of a stream. The host offers no early turns. It sends only the diagnosti
 program's code, because the others may report the simulation's own faults.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import time
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -27,14 +24,11 @@ from fusee.host.pool_attempts import run_in_program, serving_of
 from fusee.host.simulation.machine import REST_US, Machine
 from fusee.host.simulation.steps import StepMessage
 from fusee.loop.current_loop import RunningLoop
-from fusee.runtime.config import MEMORY, policy_of
+from fusee.runtime.config import MEMORY, EngineConfig, policy_of
 from fusee.step_worker.serving import check_serving
 from fusee.testing.world.world import LOGGERS
-
-if TYPE_CHECKING:
-    from fusee.host.messages.simulation import SimulationFields
-    from fusee.host.simulation.pipe import SimulationPipe
-    from fusee.runtime.config import EngineConfig
+lazy from fusee.host.messages.simulation import SimulationFields
+lazy from fusee.host.simulation.pipe import SimulationPipe
 
 PATIENCE_S = 2.0
 """How long, in real time, everything waits for a step, and a stuck simulation for a call."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.engine.reports.describe import text_of
 from fusee.host.attempts import Attempts
@@ -15,13 +15,11 @@ from fusee.sdk.current import CURRENT
 from fusee.testing.step_calls import KeyInputs
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.seeds import stream
-
-if TYPE_CHECKING:
-    from fusee.executor.attempt import Attempt
-    from fusee.host.codecs import Codecs
-    from fusee.host.simulation.pipe import SimulationPipe
-    from fusee.testing.world.process import Process
-    from fusee.testing.world.world import World
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.host.codecs import Codecs
+lazy from fusee.host.simulation.pipe import SimulationPipe
+lazy from fusee.testing.world.process import Process
+lazy from fusee.testing.world.world import World
 
 StepNews = outgoing.Attempt | outgoing.Stop | outgoing.Closing | outgoing.Written
 StepMessage = incoming.Finish | incoming.Heartbeat | incoming.Write | incoming.Diagnostic

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 import logging
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from collections.abc import Awaitable, Callable
+from contextvars import Context
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import ResultRequest
+from fusee.api.requests import Request, ResultRequest
 from fusee.base.diagnostics.catalogue import SUBJECTS
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import entry_of
@@ -20,17 +22,11 @@ from fusee.testing.client import SimClient
 from fusee.testing.world.outside_loop import OutsideLoop
 from fusee.testing.world.process import Process
 from fusee.testing.world.world import World
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-    from contextvars import Context
-
-    from fusee.admin.messages import OwnerInfo
-    from fusee.api.requests import Request
-    from fusee.embed.engine import Engine
-    from fusee.loop.handles import TimerHandle
-    from fusee.runtime.config import EngineConfig
-    from fusee.sdk.registry import Registry
+lazy from fusee.admin.messages import OwnerInfo
+lazy from fusee.embed.engine import Engine
+lazy from fusee.loop.handles import TimerHandle
+lazy from fusee.runtime.config import EngineConfig
+lazy from fusee.sdk.registry import Registry
 
 T = TypeVar("T")
 

@@ -3,13 +3,12 @@
 Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 import re
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import ExitStack, asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, cast, overload
+from typing import Any, ParamSpec, TypeVar, Unpack, cast, overload
 
 from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
 
@@ -28,19 +27,14 @@ from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import scope_of_step
 from fusee.integrations.stray_writes import is_write, report_mistake
-from fusee.integrations.watchdog import WatchedPing
+from fusee.integrations.watchdog import Watch, WatchedPing
 from fusee.io.host.simulated import is_simulated
 from fusee.sdk.step import UNWRAP
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
-
-    from fusee.integrations.outbox import OutboxRequest
-    from fusee.integrations.watchdog import Watch
-    from fusee.io.encryption.keys import KeySource
-    from fusee.sdk.interceptors import Interceptor
-    from fusee.sdk.messages import SignalSender
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.integrations.outbox import OutboxRequest
+lazy from fusee.io.encryption.keys import KeySource
+lazy from fusee.sdk.interceptors import Interceptor
+lazy from fusee.sdk.messages import SignalSender
+lazy from fusee.sdk.workflow import Workflow
 
 __all__ = ["Database", "Relay"]
 

@@ -6,8 +6,6 @@ temporary table or an advisory lock. So each attempt pings a connection that it 
 itself, and closes it only if that fails. A step that does not use the database pays nothing.
 """
 
-from __future__ import annotations
-
 import weakref
 from typing import Any
 

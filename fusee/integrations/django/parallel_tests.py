@@ -5,14 +5,10 @@ copy into memory. There, threads fail with "database table is locked" instead of
 other, and a step process cannot reach the database at all.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from django.db.backends.base.base import BaseDatabaseWrapper
+lazy from django.db.backends.base.base import BaseDatabaseWrapper
 
 _COPY_IN_MEMORY = r"file:memorydb_{alias}_(\d+)\?mode=memory&cache=shared"
 """Django's name for the database of the process with that number."""

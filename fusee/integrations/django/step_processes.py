@@ -1,18 +1,14 @@
 """Set Django up in each new step process, as it is set up in the engine's process."""
 
-from __future__ import annotations
-
 import os
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import django
 from django.conf import ENVIRONMENT_VARIABLE, settings
 
 from fusee.executor.process_pool import FRAMEWORKS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 def set_up_in_step_processes() -> None:

@@ -5,16 +5,11 @@ collector would close it after the engine has closed. Until then PostgreSQL refu
 database, as a test runner does at its end.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from django.db import Error
-
-if TYPE_CHECKING:
-    from django.db.backends.base.base import BaseDatabaseWrapper
+lazy from django.db.backends.base.base import BaseDatabaseWrapper
 
 _of_thread = threading.local()
 

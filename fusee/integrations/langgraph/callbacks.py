@@ -1,26 +1,20 @@
 """Follow the calls inside a graph: stream the text of its models, and give its tasks their keys."""
 
-from __future__ import annotations
-
 import threading
+from collections.abc import Mapping
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+lazy from uuid import UUID
 
 from langchain_core.callbacks import BaseCallbackHandler
 from langgraph.config import get_config
 from langgraph.constants import TAG_NOSTREAM
+lazy from langchain_core.outputs import LLMResult
 
 from fusee.base.checksum import hash128
 from fusee.integrations.langgraph.nodes import path_of
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from uuid import UUID
-
-    from langchain_core.outputs import LLMResult
-
-    from fusee.executor.attempt import Attempt
-    from fusee.sdk.streams import Stream
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.sdk.streams import Stream
 
 CURRENT: ContextVar[Callbacks] = ContextVar("fusee_graph_callbacks")
 _TEXT_CHARS_MAX = 100_000

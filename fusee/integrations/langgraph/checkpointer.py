@@ -1,15 +1,23 @@
 """The checkpointer of one step. It keeps only what its thread needs to go on (LG-1 to LG-4)."""
 
-from __future__ import annotations
-
 import threading
 import uuid
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
-from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, CheckpointTuple
+from langgraph.checkpoint.base import (
+    WRITES_IDX_MAP,
+    BaseCheckpointSaver,
+    ChannelVersions,
+    Checkpoint,
+    CheckpointMetadata,
+    CheckpointTuple,
+)
 from langgraph.checkpoint.serde.types import ERROR, INTERRUPT, TASKS
 from langgraph.errors import GraphRecursionError
+lazy from langchain_core.runnables import RunnableConfig
+lazy from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from fusee.integrations.connection import run_inline
 from fusee.integrations.langgraph.entries import (
@@ -21,26 +29,18 @@ from fusee.integrations.langgraph.entries import (
     writes_of,
 )
 from fusee.integrations.langgraph.nodes import (
+    Graph,
+    Graphs,
     edges_digest,
     inputs_digest,
     name_of,
     nodes_of_write,
     pending_nodes,
 )
-from fusee.integrations.langgraph.patches import HEAD, ROOT, value_key
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-
-    from langchain_core.runnables import RunnableConfig
-    from langgraph.checkpoint.base import ChannelVersions, Checkpoint, CheckpointMetadata
-    from langgraph.checkpoint.serde.base import SerializerProtocol
-
-    from fusee.integrations.langgraph.callbacks import Callbacks
-    from fusee.integrations.langgraph.drain import Drain
-    from fusee.integrations.langgraph.nodes import Graph, Graphs
-    from fusee.integrations.langgraph.patches import Key, Place, Thread
-    from fusee.integrations.langgraph.progress import Progress
+from fusee.integrations.langgraph.patches import HEAD, ROOT, Key, Place, Thread, value_key
+lazy from fusee.integrations.langgraph.callbacks import Callbacks
+lazy from fusee.integrations.langgraph.drain import Drain
+lazy from fusee.integrations.langgraph.progress import Progress
 
 NODES_STREAM: Final = "langgraph.nodes"
 _HANDLED: Final = "__error_source_node__"

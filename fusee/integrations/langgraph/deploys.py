@@ -1,24 +1,17 @@
 """Find out whether the graph of today's code can go on with a stored thread (LG-8)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from langgraph.checkpoint.serde.types import ERROR, INTERRUPT, RESUME
+lazy from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from fusee.integrations.langgraph.entries import head_of, values_of, writes_of
 from fusee.integrations.langgraph.nodes import (
+    Graphs,
     edges_digest,
     inputs_digest,
     name_of,
     unreadable_state,
 )
-
-if TYPE_CHECKING:
-    from langgraph.checkpoint.serde.base import SerializerProtocol
-
-    from fusee.integrations.langgraph.nodes import Graphs
-    from fusee.integrations.langgraph.patches import Thread
+lazy from fusee.integrations.langgraph.patches import Thread
 
 _ADVICE = "roll back, and release the change as a new version of the workflow"
 

@@ -1,16 +1,11 @@
 """Stop a graph between its nodes while the engine closes or hands over the lead (LG-7)."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator
-
-    from fusee.executor.attempt import Attempt
-    from fusee.integrations.langgraph.callbacks import Callbacks
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.integrations.langgraph.callbacks import Callbacks
 
 _POLL_S = 0.01
 

@@ -1,17 +1,11 @@
 """The checkpoints, values and writes in a thread's table."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
+lazy from langgraph.checkpoint.serde.base import SerializerProtocol
 
-from fusee.integrations.langgraph.patches import HEAD, value_key
-
-if TYPE_CHECKING:
-    from langgraph.checkpoint.serde.base import SerializerProtocol
-
-    from fusee.integrations.langgraph.patches import Key, Thread
+from fusee.integrations.langgraph.patches import HEAD, Key, Thread, value_key
 
 
 class Head(msgspec.Struct, frozen=True, array_like=True):

@@ -1,22 +1,17 @@
 """Which nodes a checkpoint leads to."""
 
-from __future__ import annotations
-
 import zlib
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from langgraph.checkpoint.serde.types import TASKS
 from langgraph.constants import START
 from langgraph.pregel import Pregel
 from langgraph.types import Send
 from pydantic import BaseModel, PydanticUserError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from langgraph.checkpoint.base import Checkpoint
+lazy from langgraph.checkpoint.base import Checkpoint
 
 Graph = Pregel[Any, Any, Any, Any]
 

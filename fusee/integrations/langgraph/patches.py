@@ -3,16 +3,12 @@
 The structs and the fixed keys are part of the stored format.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Iterator
+from typing import Final
 
 import msgspec
 
 from fusee.record.delta import BadDelta, Delta, apply_delta, crc, make_delta
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
 
 Key = tuple[str, str, int, str]
 """The checkpoint, the task, the index and the channel of a write. Other keys have no checkpoint."""

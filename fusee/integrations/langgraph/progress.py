@@ -1,10 +1,9 @@
 """The progress of a graph's step, in a stream of its run that the step's next call reads back."""
 
-from __future__ import annotations
-
 import secrets
 import zlib
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable
+from typing import Final
 
 import msgspec
 
@@ -13,13 +12,8 @@ from fusee.base.errors import RunNotFound
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.embed.streams import readable
 from fusee.engine.runs.run_state import AttemptState
-from fusee.integrations.langgraph.patches import apply_patch, copy_of, make_patch
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.executor.attempt import Attempt
-    from fusee.integrations.langgraph.patches import Place, Thread
+from fusee.integrations.langgraph.patches import Place, Thread, apply_patch, copy_of, make_patch
+lazy from fusee.executor.attempt import Attempt
 
 STREAM: Final = "fusee.langgraph"
 _PART_BYTES_MAX: Final = ITEM_BYTES_MAX // 2

@@ -1,18 +1,14 @@
 """Give a graph's output the tuples and time zones that LangGraph's serializer drops."""
 
-from __future__ import annotations
-
 import dataclasses
+from collections.abc import Iterable, Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from zoneinfo import ZoneInfo
 
 import msgspec
 from langchain_core.messages import BaseMessage
 from pydantic import BaseModel
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
 
 type Path = tuple[str | int, ...]
 

@@ -5,14 +5,16 @@ from __future__ import annotations
 import copy
 import zlib
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 import msgspec
 from langchain_core.runnables.config import merge_configs
 from langgraph.channels import UntrackedValue
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.checkpoint.serde.types import INTERRUPT
-from langgraph.types import Command
+from langgraph.types import Command, Interrupt
+lazy from langchain_core.runnables import RunnableConfig
+lazy from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from fusee.base.errors import StepCancelled
 from fusee.integrations.frameworks import diagnose
@@ -20,30 +22,23 @@ from fusee.integrations.langgraph.callbacks import CURRENT, Callbacks
 from fusee.integrations.langgraph.checkpointer import Checkpointer
 from fusee.integrations.langgraph.deploys import find_obstacle
 from fusee.integrations.langgraph.drain import Drain
-from fusee.integrations.langgraph.nodes import Graphs
+from fusee.integrations.langgraph.nodes import Graph, Graphs
 from fusee.integrations.langgraph.patches import (
     HEAD,
     ORIGIN,
     OUTPUT,
     QUESTIONS,
     ROOT,
+    Thread,
     copy_of,
     make_patch,
 )
 from fusee.integrations.langgraph.progress import Progress
 from fusee.integrations.langgraph.repairs import Repair, find_repairs, repaired
 from fusee.sdk.current import current_step
-
-if TYPE_CHECKING:
-    from langchain_core.runnables import RunnableConfig
-    from langgraph.checkpoint.serde.base import SerializerProtocol
-    from langgraph.types import Interrupt
-
-    from fusee.engine.runs.run_state import AttemptState
-    from fusee.executor.attempt import Attempt
-    from fusee.integrations.langgraph.nodes import Graph
-    from fusee.integrations.langgraph.patches import Thread
-    from fusee.sdk.streams import Stream
+lazy from fusee.engine.runs.run_state import AttemptState
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.sdk.streams import Stream
 
 
 class Invocation(NamedTuple):

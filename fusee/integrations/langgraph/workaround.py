@@ -4,14 +4,9 @@ A graph with `checkpointer=False` inherits `durability="sync"` from the graph th
 waits for the future of a checkpoint that it has never made, and fails with `AttributeError`.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from contextlib import suppress
 from importlib import import_module
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 class _Done:

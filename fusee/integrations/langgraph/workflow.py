@@ -1,14 +1,13 @@
 """`run_graph`, and the threads that a run's code rebuilds from the results of its steps."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import dataclasses
 import weakref
 import zlib
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -16,28 +15,29 @@ from langchain_core.messages import BaseMessage
 from langgraph.checkpoint.serde.types import INTERRUPT
 from langgraph.errors import GraphRecursionError
 from langgraph.pregel import Pregel
-from langgraph.types import Command
+from langgraph.types import Command, Interrupt
+lazy from langchain_core.runnables import RunnableConfig
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import DiagnosticHold
 from fusee.base.errors import NonDeterminism
 from fusee.integrations.langgraph.deploys import find_obstacle
 from fusee.integrations.langgraph.nodes import Graphs
-from fusee.integrations.langgraph.patches import OUTPUT, QUESTIONS, ROOT, apply_patch, copy_of
+from fusee.integrations.langgraph.patches import (
+    OUTPUT,
+    QUESTIONS,
+    ROOT,
+    Key,
+    Thread,
+    apply_patch,
+    copy_of,
+)
 from fusee.integrations.langgraph.step import Invocation, Returned, advance, loading_serde
 from fusee.loop.evict import Evicted
 from fusee.record.delta import BadDelta
 from fusee.sdk.context import Context
 from fusee.sdk.streams import Stream
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from langchain_core.runnables import RunnableConfig
-    from langgraph.types import Interrupt
-
-    from fusee.integrations.langgraph.patches import Key, Thread
-    from fusee.sdk.activation import Activation
+lazy from fusee.sdk.activation import Activation
 
 _decode_returned = msgspec.msgpack.Decoder(Returned).decode
 

@@ -10,8 +10,6 @@ The SDK's loop runs as workflow code, and each of its calls to the outside is a 
 module installs a default runner, which leaves runs outside workflow code to the previous one.
 """
 
-from __future__ import annotations
-
 from fusee.integrations.frameworks import check_private_names, check_version
 
 check_version("openai-agents")

@@ -8,8 +8,6 @@ If the tool had set a value that differs from the rebuilt one, that value is dro
 In a pydantic model, `DurabilityError` is raised instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cached_property

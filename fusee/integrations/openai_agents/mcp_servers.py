@@ -4,8 +4,6 @@ Workflow code cannot open a connection, and a replay needs none. So `async with 
 that the run uses the server. The first step connects it, and it closes when its last user has left.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import dataclasses

@@ -8,8 +8,6 @@ the value `after` it. The `path` names the value in errors.
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable
 from typing import Any

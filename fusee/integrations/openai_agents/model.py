@@ -10,8 +10,6 @@ With `tokens=`, `Runner.run` asks the provider to include the usage in its strea
 
 # pyright: reportPrivateUsage=false
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import dataclasses

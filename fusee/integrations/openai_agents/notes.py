@@ -20,8 +20,6 @@ each difference. A note is a dict with some of these keys:
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import copy
 import sys
 from collections import deque

@@ -4,8 +4,6 @@
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from collections import deque

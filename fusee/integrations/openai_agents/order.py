@@ -6,8 +6,6 @@ Each step therefore waits until the workflow's code is idle. The waiting steps t
 time, in the order in which their agent runs started and the model listed its tool calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import heapq

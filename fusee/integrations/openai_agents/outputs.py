@@ -3,8 +3,6 @@
 The SDK has no hook between that validation and its use, so this module wraps the method.
 """
 
-from __future__ import annotations
-
 from functools import wraps
 from typing import Any
 

@@ -8,8 +8,6 @@ such a field. A private value is recorded only if a tool has made it, because no
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import json
 import re
 from collections import deque

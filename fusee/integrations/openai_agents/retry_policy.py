@@ -4,8 +4,6 @@ Such retries use the delays of `retry=`, and stay within both its attempts and t
 `max_retries`.
 """
 
-from __future__ import annotations
-
 import inspect
 
 from agents import (

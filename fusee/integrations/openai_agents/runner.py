@@ -6,8 +6,6 @@ without `durable`.
 
 # pyright: reportPrivateUsage=false
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 from collections.abc import Generator, Sequence

@@ -4,8 +4,6 @@ A session cannot take an idempotency key. So a write first looks at the session'
 does nothing if an interrupted call of the same step has already written them.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 from typing import Any

@@ -13,8 +13,6 @@ private attributes are not watched.
 # pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
 # pyright: reportUnknownMemberType=false
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from contextlib import suppress

@@ -4,8 +4,6 @@ It needs no annotation, and keeps what pydantic's JSON loses, such as the zone o
 of JSON stands for itself. Any other value is a list of a tag and its arguments.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable, Mapping

@@ -8,8 +8,6 @@ If the time runs out between two attempts, the error is raised when the next att
 `Retry-After` asks for more time than is left, it is raised at once.
 """
 
-from __future__ import annotations
-
 import time
 
 from agents import ModelTimeoutError

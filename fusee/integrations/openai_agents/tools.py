@@ -7,8 +7,6 @@ error handler: the step fails with the tool's own error, and can be retried.
 
 # pyright: reportPrivateUsage=false
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import functools

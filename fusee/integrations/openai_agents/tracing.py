@@ -8,8 +8,6 @@ A span that is open during a restart shows the restart as its beginning.
 
 # pyright: reportPrivateUsage=false
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Records the usage that a tool adds, as when it runs an agent within its step."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable
 from typing import Any

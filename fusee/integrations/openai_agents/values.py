@@ -6,8 +6,6 @@ hold is never refused: the journal gets the text that the model would get.
 
 # pyright: reportPrivateUsage=false
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Iterator

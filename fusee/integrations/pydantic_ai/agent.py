@@ -1,7 +1,5 @@
 """What a durable agent does differently in workflow code, where a capability has no hook for it."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from abc import ABCMeta

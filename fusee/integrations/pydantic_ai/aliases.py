@@ -3,18 +3,14 @@
 The journal has the result with the names, and beside it the aliases of each dict that has any.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from pydantic_ai.messages import ModelMessage, ToolReturnPart
 from pydantic_core import TzInfo
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 Path = tuple[Any, ...]
 Places = dict[tuple[tuple[str, str], ...], list[Path]]

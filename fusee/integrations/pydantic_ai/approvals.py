@@ -1,16 +1,18 @@
 """Waits for an external event, such as an approval, as a completion."""
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import inspect
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast, get_args
+from typing import Any, cast, get_args
+lazy from datetime import timedelta
 
 from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext
 from pydantic_ai.capabilities import AbstractCapability, WrapperCapability
 from pydantic_ai.durable_exec import ExternalEventError, ExternalEventWaiter
 from pydantic_ai.external_events import _wait_for_external_event
+lazy from pydantic import JsonValue
 
 import fusee
 from fusee.integrations.pydantic_ai.agent import OUTPUT_TYPE
@@ -19,12 +21,6 @@ from fusee.integrations.pydantic_ai.deps import check_unchanged, describe
 from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.values import CODEC
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-    from datetime import timedelta
-
-    from pydantic import JsonValue
 
 if "ask" not in _wait_for_external_event.__code__.co_cellvars:  # `_arguments_of` reads it.
     raise ImportError(

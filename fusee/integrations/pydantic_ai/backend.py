@@ -1,26 +1,19 @@
 """The backend that binds each operation of an agent to a step function with its options."""
 
-from __future__ import annotations
-
 import inspect
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, get_type_hints
+from typing import Any, get_type_hints
 
 from pydantic import PydanticSchemaGenerationError, ValidationError
 from pydantic_ai import Tool, UserError, durable_exec
+lazy from pydantic_ai.models import Model
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
 from fusee.integrations.pydantic_ai.changes import ContextRules
-from fusee.integrations.pydantic_ai.steps import Call, Operation, step_function
+from fusee.integrations.pydantic_ai.steps import Call, Operation, StepFunction, step_function
 from fusee.integrations.pydantic_ai.values import CODEC
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from pydantic_ai.models import Model
-
-    from fusee.integrations.pydantic_ai.steps import StepFunction
 
 
 class _StepTransports(durable_exec.ParameterTransports):

@@ -1,20 +1,28 @@
 """`FuseeDurability`, the capability that makes an agent durable inside a workflow."""
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import asyncio
 import copy
 import sys
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
-from pydantic_ai import UserError, _utils, durable_exec
-from pydantic_ai.capabilities import AbstractCapability, RetryOnModelErrors
-from pydantic_ai.messages import PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
-from pydantic_ai.models import infer_model
+from pydantic_ai import AbstractToolset, AgentRunResult, RunContext, UserError, _utils, durable_exec
+from pydantic_ai.capabilities import AbstractCapability, RetryOnModelErrors, WrapRunHandler
+from pydantic_ai.messages import (
+    AgentStreamEvent,
+    PartDeltaEvent,
+    PartStartEvent,
+    TextPart,
+    TextPartDelta,
+)
+from pydantic_ai.models import Model, infer_model
 from pydantic_ai.toolsets import DynamicToolset, ExternalToolset, FunctionToolset
+lazy from pydantic_ai.agent import AbstractAgent, EventStreamHandler
+lazy from pydantic_ai.output import OutputContext
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY, recorded_output
@@ -30,16 +38,6 @@ from fusee.integrations.pydantic_ai.order import rank_run, wait_in_order
 from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping, Sequence
-
-    from pydantic_ai import AbstractToolset, AgentRunResult, RunContext
-    from pydantic_ai.agent import AbstractAgent, EventStreamHandler
-    from pydantic_ai.capabilities import WrapRunHandler
-    from pydantic_ai.messages import AgentStreamEvent
-    from pydantic_ai.models import Model
-    from pydantic_ai.output import OutputContext
 
 Deps = TypeVar("Deps")
 AnyLimit = fusee.Limit | fusee.RateLimit

@@ -5,12 +5,11 @@ A step gets a copy of the data in its context, but a function still reaches the 
 While a tool with `durable=False` runs in parallel, such a change is reported instead of refused.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_ai.toolsets import FunctionToolset
 
@@ -23,9 +22,6 @@ from fusee.integrations.fingerprints import (
 )
 from fusee.integrations.frameworks import diagnose
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, Classes, Unrecordable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 
 @dataclass(frozen=True)

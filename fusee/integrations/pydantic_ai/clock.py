@@ -5,8 +5,6 @@ operation. `loop.time()` is none, but it stays ahead after a correction of the t
 agent therefore calls `ctx.now()` once, and the readings subtract the difference.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 from weakref import WeakKeyDictionary

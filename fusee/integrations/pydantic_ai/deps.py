@@ -3,8 +3,6 @@
 The journal gets no private attribute and no excluded field, because those often hold credentials.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import functools

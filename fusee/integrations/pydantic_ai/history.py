@@ -4,20 +4,15 @@ Every step gets the whole conversation. Checking that a message is unchanged cos
 copying or serializing it again.
 """
 
-from __future__ import annotations
-
 import copy
+from collections.abc import Callable
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_core import to_json
+lazy from pydantic_ai.messages import ModelMessage
 
 from fusee.integrations.pydantic_ai.values import dump_message
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from pydantic_ai.messages import ModelMessage
 
 _class_of: Callable[[object], type] = type
 

@@ -6,8 +6,6 @@ differ, for example with a changed prompt. The attempt then reads the record, so
 has one input. If the record is only a request's digest, the attempt gets the workflow's objects.
 """
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from collections.abc import Iterator

@@ -7,11 +7,11 @@ Agent runs outside workflows use the original, so they have slots of their own.
 """
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, Hashable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakValueDictionary, ref
 
 from pydantic_ai import AbstractConcurrencyLimiter, ConcurrencyLimiter
@@ -19,9 +19,6 @@ from pydantic_ai.exceptions import ConcurrencyLimitExceeded
 
 import fusee
 from fusee.integrations.pydantic_ai.workflow import is_legacy
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Hashable
 
 OF_RUNS, OF_TOOLS = "_concurrency_limiter", "_max_tool_concurrency"
 """The attributes in which an `Agent` keeps its limiters."""

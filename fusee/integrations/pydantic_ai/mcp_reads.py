@@ -1,7 +1,5 @@
 """Reads the resources and prompts of an MCP server in steps, when workflow code asks for them."""
 
-from __future__ import annotations
-
 from functools import wraps
 from typing import Any, get_type_hints
 

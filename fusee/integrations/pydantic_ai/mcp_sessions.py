@@ -4,21 +4,16 @@ That concerns SSE, HTTP with a session ID, and stdio with `keep_alive=False`. In
 `async with agent:` does nothing, so it keeps no session.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from pydantic_ai import durable_exec
 
 from fusee.integrations.pydantic_ai.toolsets import toolsets_behind
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from fusee.integrations.pydantic_ai.changes import ContextRules
+lazy from fusee.integrations.pydantic_ai.changes import ContextRules
 
 _SESSIONS = WeakKeyDictionary[asyncio.AbstractEventLoop, dict[tuple[str, str], "Session"]]()
 """For each workflow in memory: the sessions, by the IDs of the agent's run and of the toolset."""

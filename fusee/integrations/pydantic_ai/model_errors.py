@@ -1,7 +1,5 @@
 """Which errors of a model are retried, and how the last one reaches Pydantic AI."""
 
-from __future__ import annotations
-
 from typing import Any, NoReturn, cast
 
 from pydantic_ai import exceptions

@@ -1,16 +1,13 @@
 """What a step may change about a request without changing the answer that the agent gets."""
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from typing import Any
 
 from pydantic_ai.models import Model
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 _ANSWER_CHECKS = (
     "response_handlers",

@@ -5,8 +5,6 @@ how often depends on the agent's toolsets and on its own version. A run therefor
 loop is idle, and the run that began first goes first.
 """
 
-from __future__ import annotations
-
 import bisect
 import itertools
 from contextvars import ContextVar

@@ -1,23 +1,18 @@
 """What an annotation says about the classes that recorded JSON data stands for."""
 
-from __future__ import annotations
-
 import dataclasses
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
 from types import NoneType, UnionType
-from typing import TYPE_CHECKING, Any, Literal, Union, get_args, get_origin
+from typing import Any, Literal, Union, get_args, get_origin
 from uuid import UUID
 
 from pydantic import AnyUrl, BaseModel
 
 from fusee.integrations.pydantic_ai.deps import hints_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 SCALARS = (NoneType, int, float, str, Decimal, UUID, date, time, timedelta, PurePath, Enum, AnyUrl)
 _class_of: Callable[[object], Any] = type

@@ -12,16 +12,15 @@ the parts that differ are replaced. A part without a current object is built fro
   keeps its own secret. Items with other unrecorded values are matched by a unique text.
 """
 
-from __future__ import annotations
-
 import ast
 import base64
 import copy
 from collections import Counter, deque
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from pydantic import BaseModel
@@ -44,9 +43,6 @@ from fusee.integrations.pydantic_ai.recorded_types import (
     part_type,
 )
 from fusee.integrations.pydantic_ai.values import CODEC
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 _MISSING: Any = object()
 _class_of: Callable[[object], Any] = type

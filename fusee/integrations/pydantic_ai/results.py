@@ -1,18 +1,15 @@
 """Notices when the application's code gets JSON data in place of the objects that a tool gave."""
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import dis
+from collections.abc import Callable
 from types import CodeType, FunctionType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_ai import RunContext, ToolReturn
 from pydantic_ai.capabilities import Hooks, ProcessHistory
 from pydantic_ai.messages import is_multi_modal_content
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _HOOKS = (
     *("after_tool_execute", "wrap_tool_execute", "before_model_request", "wrap_model_request"),

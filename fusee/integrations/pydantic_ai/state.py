@@ -5,21 +5,17 @@ unrecorded. Pydantic AI records events, enqueued messages and capability state i
 `usage` adds the usage to those, and `ContextCopy` refuses every other change.
 """
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_ai import RunContext, RunUsage
 from pydantic_ai.durable_exec._toolset import guard_run_context
 
 from fusee.integrations.pydantic_ai.deps import Classes, check_unchanged, describe
 from fusee.integrations.pydantic_ai.restore import Restorer
-
-if TYPE_CHECKING:
-    from fusee.integrations.pydantic_ai.history import Watched
+lazy from fusee.integrations.pydantic_ai.history import Watched
 
 
 def _replace(context: RunContext[Any], **changes: Any) -> RunContext[Any]:

@@ -6,18 +6,19 @@ variable again, so a step that was interrupted finds it in the next process too.
 """
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import asyncio
 import copy
 import dataclasses
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-from pydantic_ai import RunContext, durable_exec
+from pydantic_ai import RunContext, Tool, durable_exec
 from pydantic_ai._enqueue import _UNIT_BODIES_RUN_HERE
 from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
+lazy from pydantic_ai.models import Model
 
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
@@ -25,7 +26,12 @@ from fusee.integrations.frameworks import own_error, warn_of_lost_usage
 from fusee.integrations.long_chats import call_request, digest_of, may_name_option
 from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models, validators
 from fusee.integrations.pydantic_ai.aliases import note_aliases
-from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
+from fusee.integrations.pydantic_ai.changes import (
+    ContextRules,
+    Watch,
+    function_tools,
+    has_workflow_tool,
+)
 from fusee.integrations.pydantic_ai.deps import Unrecordable, describe, whole_members
 from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input, restore_arguments, to_data
@@ -38,15 +44,7 @@ from fusee.integrations.pydantic_ai.usage import StepUsage
 from fusee.integrations.pydantic_ai.values import CODEC
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
-
-    from pydantic_ai import Tool
-    from pydantic_ai.models import Model
-
-    from fusee.integrations.pydantic_ai.changes import ContextRules
-
-    StepFunction = Callable[[dict[str, Any], dict[str, Any]], Awaitable[dict[str, Any]]]
+type StepFunction = Callable[[dict[str, Any], dict[str, Any]], Awaitable[dict[str, Any]]]
 
 Operation = DurableOperation[Any, Any, Any]
 

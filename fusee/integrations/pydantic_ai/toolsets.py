@@ -1,7 +1,5 @@
 """Finds the toolset that defines a tool, behind the wrappers that rename tools."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic_ai import Tool

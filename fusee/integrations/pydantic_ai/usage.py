@@ -4,19 +4,15 @@ Each step counts on a copy, and records its own part. The copies of parallel ste
 counts, so that a limit holds for all of them together.
 """
 
-from __future__ import annotations
-
 import copy
 import json
+from collections.abc import Callable
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_ai import RunUsage
 
 from fusee.integrations.pydantic_ai.values import CODEC
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _NOTE = "Usage of the agent's steps, by position: "
 """Begins a note of a step's error. Unlike an attribute, a note is recorded with every class."""

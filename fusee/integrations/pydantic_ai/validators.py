@@ -4,17 +4,13 @@ Pydantic AI builds such a tool's arguments twice, in the validator's step and in
 tool never gets the change. It has no hook that sees them, so this module wraps a private function.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_ai.durable_exec import _toolset  # pyright: ignore[reportPrivateUsage]
 
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 ON_CHANGE: ContextVar[Callable[[str], None] | None] = ContextVar("fusee_validator", default=None)
 """In the step of such a validator, the function that gets the name of a changed argument."""

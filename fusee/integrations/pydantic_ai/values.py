@@ -1,7 +1,6 @@
 """Pydantic AI's values as JSON, written by its own serializers."""
 
 # pyright: reportPrivateUsage=false
-from __future__ import annotations
 
 import dataclasses
 from contextlib import suppress

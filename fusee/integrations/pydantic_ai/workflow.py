@@ -1,7 +1,5 @@
 """The workflow that runs an agent, and which rules its journal was recorded by."""
 
-from __future__ import annotations
-
 import asyncio
 from weakref import WeakKeyDictionary
 

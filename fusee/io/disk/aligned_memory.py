@@ -4,8 +4,6 @@ The regions are anonymous private maps. With a shared map, a forked child could 
 that the parent is about to write.
 """
 
-from __future__ import annotations
-
 import mmap
 import sys
 from collections import deque

@@ -9,13 +9,11 @@ slow disk fast. So a slow result is measured again at the next opens, up to thre
 all, and the fastest is kept.
 """
 
-from __future__ import annotations
-
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
@@ -28,9 +26,6 @@ from fusee.io.disk.mounts import find_mount
 from fusee.io.disk.submit_mode import FLUSH_NS_INLINE_MAX
 from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.measure import Timing, measure_methods, remove_abandoned, scratch_directory
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 CALIBRATION_FILE = "calibration.json"
 FORMAT = 1

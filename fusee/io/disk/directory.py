@@ -9,17 +9,15 @@ A forked child shares its parent's lock and would keep it after the parent dies.
 its descriptors at once, and may not use the engine.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket
 import sys
 import time
+from collections.abc import Generator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
@@ -30,10 +28,6 @@ from fusee.io.disk.file_systems import durability_warning, is_memory, refusal_re
 from fusee.io.disk.mounts import Mount, find_mount
 from fusee.io.disk.write_methods import sync_file
 from fusee.io.host import fork
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
 
 if sys.platform != "win32":
     import fcntl

@@ -4,16 +4,11 @@ Without the first flush, a crash could leave a name with no content. Without the
 the name of a file whose content was flushed.
 """
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+lazy from pathlib import Path
 
 from fusee.io.disk.write_methods import short_write, sync_file
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 UNFINISHED = ".new"
 """The suffix of a file that is still being created. A leftover file of this kind may be removed."""

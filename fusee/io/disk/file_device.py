@@ -14,15 +14,14 @@ The device holds a descriptor of the directory, not its path, so that files stil
 place if the directory is renamed under a running engine.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat
+from collections.abc import Iterable
 from contextlib import suppress
 from mmap import mmap
-from typing import TYPE_CHECKING
 from weakref import WeakSet
+lazy from pathlib import Path
 
 from fusee.base.errors import ForkedEngine
 from fusee.base.limits import BLOCK_SIZE
@@ -40,10 +39,6 @@ from fusee.io.disk.write_methods import Method, open_flags, put_of
 from fusee.io.host import fork
 from fusee.log.device import NoSpace, NotBegun
 from fusee.log.superblock import FILE as SUPERBLOCK
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 _O_DIRECT: int = getattr(os, "O_DIRECT", 0)
 _READ_BYTES_MAX = 1 << 20

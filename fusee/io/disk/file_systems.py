@@ -5,13 +5,9 @@ refuses the classic network file systems, and memory outside the temporary direc
 of the others, which are reasonable places for tests or may be configured to be safe.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.io.disk.mounts import Mount
+lazy from fusee.io.disk.mounts import Mount
 
 # Their locks are kept by a server that may forget them, or by this host alone, and their flushes
 # may end in another machine's memory.

@@ -4,8 +4,6 @@ The results are printed, compared and used for safety warnings. The log's format
 them. What the system does not report is "unknown", never a guess.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,21 +4,16 @@ The directory is written durably as NAME.unfinished and then renamed to NAME. No
 crash leaves under the temporary name, and the next attempt removes it.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy from pathlib import Path
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import LOCK_FILE, Directory, make_directory
 from fusee.io.disk.durable_files import rename_file
 from fusee.io.disk.file_device import FileDevice
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
 
 UNFINISHED = ".unfinished"
 

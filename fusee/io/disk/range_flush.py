@@ -6,16 +6,11 @@ flush to wait for. Python's `mmap` cannot be used: it closes a copy of the descr
 releases the process's locks on the file.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import sys
+from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _PROT_NONE = 0
 _MS_SYNC = 4

@@ -5,15 +5,10 @@ used only if it covers a whole request. In every other case, including an error,
 from the device itself, so prefetching never changes what a scan sees.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
-from fusee.log.recovery.read_window import READ_BYTES
-
-if TYPE_CHECKING:
-    from fusee.log.recovery.read_window import ReadFunction
+from fusee.log.recovery.read_window import READ_BYTES, ReadFunction
 
 _SMALL_BYTES = READ_BYTES // 4
 """A smaller read is an isolated look-up, and does not move the prefetch position."""

@@ -4,8 +4,6 @@ A short write is cheapest inline, because a handoff costs two GIL switches. A lo
 would stall every other run. bench/submit_switch.py measures both next to CPU-bound code.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 FLUSH_NS_INLINE_MAX = 300_000

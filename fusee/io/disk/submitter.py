@@ -23,21 +23,16 @@ releases, but only when the writer is likely to be ready:
 read. bench/submit_switch.py has the figures.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.io.disk.submit_mode import WRITE_NS_INLINE_MAX, SubmitMode
 from fusee.io.host.wakeup import Wake, Wakeup
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.base.measurements import Measurements
-    from fusee.log.device import Device
+lazy from fusee.base.clock import Clock
+lazy from fusee.base.measurements import Measurements
+lazy from fusee.log.device import Device
 
 OnDone = Callable[[BaseException | None], None]
 """Receives the error of a write, or None if the write is durable."""

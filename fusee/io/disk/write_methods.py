@@ -7,8 +7,6 @@ measures it.
 `put` is on the engine's hottest path, so each one is a plain function around the system call.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -7,11 +7,9 @@ and the first three fields. Random nonces are safe for about 2**32 messages of o
 process draws its own salt, and draws a new one long before that limit (EN-3).
 """
 
-from __future__ import annotations
-
 import os
+from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import ConfigError
 from fusee.base.limits import DATA_KEY_USES_MAX, DATA_KEYS_CACHED_MAX
@@ -34,8 +32,6 @@ except ImportError as error:
         "payload encryption needs the package cryptography: install Fusee's extra `encryption`"
     ) from error
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 _SALT_BYTES = 8
 _NONCE_BYTES = 12

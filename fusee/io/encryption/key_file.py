@@ -4,22 +4,17 @@ A change replaces the file atomically and durably, because data is lost with its
 its comments, its owner and its permissions.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import stat
+from collections.abc import Generator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from fusee.io.disk.durable_files import UNFINISHED, begin_file, fill_file, rename_file
 from fusee.io.encryption.key_ids import KEY_BYTES, id_of_key
 from fusee.io.encryption.keys import format_key, key_in_line, parse_keys, read_key_text
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-    from pathlib import Path
 
 _HEADER = "# Keys of Fusee's payload encryption. The first key encrypts, and all keys decrypt."
 

@@ -6,12 +6,10 @@ may have comments that begin with `#`. The first key encrypts, and all keys decr
 No error of this module quotes its input, because the input may be a key with a typing mistake.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from fusee.base.base64_text import decode_base64
 from fusee.base.errors import ConfigError
@@ -19,9 +17,8 @@ from fusee.base.limits import KEY_FILE_BYTES_MAX, KEYS_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.base.text import decode_text, stripped
 from fusee.io.encryption.key_ids import KEY_BYTES, id_of_key
-
-if TYPE_CHECKING:
-    from fusee.record.encryption.cipher import Cipher
+lazy from fusee.io.encryption.cipher import AesGcmCipher
+lazy from fusee.record.encryption.cipher import Cipher
 
 Key = bytes | str | os.PathLike[str]
 """32 random bytes, the text of a key file, or the path of a key file."""
@@ -47,8 +44,6 @@ def format_key(key: bytes) -> str:
 
 def cipher_of(keys: Sequence[bytes], entropy: Callable[[int], bytes] = os.urandom) -> Cipher:
     """Return the cipher of a key ring. Raises `ConfigError` if `cryptography` is not installed."""
-    from fusee.io.encryption.cipher import AesGcmCipher
-
     return AesGcmCipher(keys, entropy)
 
 

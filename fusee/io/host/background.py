@@ -1,18 +1,14 @@
 """Run blocking work in background threads, so that it does not stall an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from fusee.io.host.environment import BackgroundJob
-    from fusee.io.host.wakeup import Wake
-
+lazy from fusee.io.host.environment import BackgroundJob
+lazy from fusee.io.host.wakeup import Wake
 
 END_S_MAX = 5.0
 """How long a cancelled wait blocks for the work to end. Work on a hung disk never ends."""

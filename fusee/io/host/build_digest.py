@@ -6,22 +6,18 @@ many to read at each start, it covers those that the workflows import. If a file
 process has imported, the build is unknown.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
 import time
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import MIB
 from fusee.io.host.imported_files import imported_files
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
 
 FILES_MAX = 500
 ENTRIES_MAX = 5_000

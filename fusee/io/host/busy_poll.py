@@ -5,16 +5,11 @@ cold caches. That costs about a sixth of the step's time. Polling avoids it, but
 server or a host polls only for a peer that has just answered several times quickly and briefly.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextvars import Context
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from fusee.base.limits import KIB
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
 
 POLL_S = 0.0005
 """The longest time for which the loop polls after a write."""

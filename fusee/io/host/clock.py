@@ -4,8 +4,6 @@ Its monotonic time keeps counting while the machine is suspended. Otherwise a pr
 with its old right to act intact (GN-4), and the engine would see the wall clock jump.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """Count the CPUs that this process may use."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -10,25 +10,21 @@ import os
 import platform
 import threading
 from collections.abc import Callable
+from contextvars import Context
 from operator import attrgetter
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 import msgspec
 
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.pacer import Pacer
-from fusee.io.host.thread_pool import StepThreads
-
-if TYPE_CHECKING:
-    from contextvars import Context
-
-    from fusee.base.clock import Clock
-    from fusee.io.host.thread_pool import OnResult
-    from fusee.io.host.wakeup import Wake
-    from fusee.sdk.step import StepSpec
-    from fusee.vr.state import ProtocolTiming
+from fusee.io.host.thread_pool import OnResult, StepThreads
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.sdk.step import StepSpec
+lazy from fusee.vr.state import ProtocolTiming
 
 
 class Threads(Protocol):

@@ -5,14 +5,9 @@ instead of calling getpid. Code that holds a descriptor that a child must not ke
 registers either the descriptor or a function to call in the child.
 """
 
-from __future__ import annotations
-
 import os
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 generation: int = 0
 """How many forks lie between this process and the one that imported Fusee. Read only."""

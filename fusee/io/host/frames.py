@@ -1,12 +1,7 @@
 """Read the stack of another thread."""
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from types import FrameType
+from types import FrameType
 
 
 def frame_of(thread_id: int) -> FrameType | None:

@@ -4,8 +4,6 @@ CPython lets a busy thread keep the GIL for 5 ms, which is far longer than a com
 `SwitchInterval` shortens that for the whole process.
 """
 
-from __future__ import annotations
-
 import sys
 from threading import Lock
 

@@ -4,14 +4,9 @@ The answer comes from the source, and not from `sys.modules`, so it is the same 
 a deploy, and includes imports inside functions. Parsing would take many times as long as this scan.
 """
 
-from __future__ import annotations
-
 import os
 import re
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 _IMPORT = re.compile(
     r"^[ \t]*(?:lazy +)?(?:from +(\.*)([\w.]*) +)?import\b *(\([^)]*|(?:.*\\\n)*.*)", re.MULTILINE

@@ -1,12 +1,7 @@
 """Check from another thread whether an event loop is responding."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
 
 
 class LoopProbe:

@@ -4,15 +4,10 @@ A background thread competes with the runs for the interpreter lock (GIL) and fo
 works in small pieces, and calls its engine's `Pacer` between them.
 """
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.limits import KIB
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 PIECE_BYTES = 128 * KIB
 """How much a job flushes at once. A write of the log may have to wait for that."""

@@ -6,8 +6,6 @@ would then survive SIGTERM, and report the signal to the parent's loop instead. 
 parent would stop as if an operator had asked for it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

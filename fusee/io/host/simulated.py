@@ -1,7 +1,5 @@
 """Tell code that has no `Environment` whether it runs in the simulator."""
 
-from __future__ import annotations
-
 from threading import get_ident
 
 THREADS: set[int] = set()

@@ -7,22 +7,18 @@ such a step was never recorded, so the step will run again.
 Only the job's function runs in a pool thread. Everything else runs on the owner's thread.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from contextvars import Context
+from typing import Any
 
 import msgspec
 
 from fusee.base.limits import SYNC_STEPS_WAITING_MAX
 from fusee.io.host.wakeup import Wake, Wakeup
-
-if TYPE_CHECKING:
-    from contextvars import Context
 
 OnResult = Callable[[Any, BaseException | None], None]
 """Receives a function's result, or its exception as the second argument."""

@@ -4,8 +4,6 @@ One file serves all engines of a user, so that a local command finds the token f
 and the processes of one web application agree on it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

@@ -9,8 +9,6 @@ A publisher that finds the flag set knows that the receiver has yet to read. If 
 the flag after reading, it would miss anything published in between.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -5,19 +5,15 @@ so the flood grows every second. uvloop's drops the clients without a word. All 
 therefore accept here: they report it once a minute, and leave the clients in the kernel's queue.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import ssl
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.logging import emit, logger
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Callable
 
 LOGGER = logger("fusee")
 RETRY_S = 0.1

@@ -4,21 +4,22 @@ A connection has one request in progress at a time, and is closed when it stays 
 request closes it with a named fault. Nothing that the client sends can stop the replica.
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable
+from typing import Protocol
+lazy import ssl
 
 from fusee.base.logging import logger
-from fusee.wire.admin_messages import RequestRefusal, RequestRefusalReason, decode_question, encode
+from fusee.wire.admin_messages import (
+    Answer,
+    Question,
+    RequestRefusal,
+    RequestRefusalReason,
+    decode_question,
+    encode,
+)
 from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_parts
 from fusee.wire.hello import TEXT_MAX
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Callable
-
-    from fusee.wire.admin_messages import Answer, Question
 
 LOGGER = logger("fusee.peers")
 IDLE_S = 30.0

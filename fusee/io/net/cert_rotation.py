@@ -8,20 +8,15 @@ A replica cannot reconnect to an operator. An operator's connection stays open u
 might refuse it (L-8).
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Final, Protocol
+from collections.abc import Iterable
+from typing import Final, Protocol
 
 from fusee.base.addresses import split_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.io.net.admin_connection import AdminConnection
-    from fusee.io.net.peer_connection import PeerConnection
-    from fusee.io.net.tls import Tls
-    from fusee.wire.hello import LocalIdentity, Purpose
+lazy from fusee.io.net.admin_connection import AdminConnection
+lazy from fusee.io.net.peer_connection import PeerConnection
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.wire.hello import LocalIdentity, Purpose
 
 HELLO_WAIT_S: Final = 2.0
 """How long the old connection stays open while the new one completes its hello."""

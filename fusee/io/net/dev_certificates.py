@@ -5,21 +5,16 @@
 The keys are not encrypted. Needs the extra `fusee[server]`.
 """
 
-from __future__ import annotations
-
 import os
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
+
+lazy from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
+lazy from cryptography.x509 import Certificate, KeyUsage
 
 from fusee.io.net.tls import TlsFiles
 from fusee.wire.hello import certificate_name
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
-    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
-    from cryptography.x509 import Certificate, KeyUsage
 
 SLACK = timedelta(minutes=5)
 """Certificates are backdated by this much, to allow for clock skew."""

@@ -4,14 +4,14 @@ A connection is closed if its handshake fails or is too slow, or if it is the ol
 Without that bound, clients could make asyncio allocate 256 KiB for each of many handshakes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import re
 import socket
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import ssl
 
 from fusee.base.addresses import join_address
 from fusee.base.limits import HANDSHAKES_MAX
@@ -19,10 +19,6 @@ from fusee.io.host import fork
 from fusee.io.net.acceptor import Acceptor, ProtocolServer
 from fusee.io.net.local_users import user_refusal
 from fusee.io.net.tls import reason_of
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Callable, Iterable
 
 # A host name may resolve to an address family that this machine does not have.
 _UNAVAILABLE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)

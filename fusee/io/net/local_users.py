@@ -5,18 +5,14 @@ the other end is the only credential there is (N-18). Linux tells it through `so
 sandbox forbids that, the slower table in `/proc` has it too.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct
 import sys
+from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
 
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST = 4, 20, 1
 _ALL_BITS: Final = 0xFFFF_FFFF

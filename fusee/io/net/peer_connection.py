@@ -9,17 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from collections.abc import Callable
+from typing import Any, Protocol, cast
+lazy import ssl
 
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX
 from fusee.io.host import fork
 from fusee.io.net.tls import names_of
-
-if TYPE_CHECKING:
-    import ssl
-    from collections.abc import Callable
-
-    from fusee.wire.session import ReceivedMessage, Session, SessionEnd
+lazy from fusee.wire.session import ReceivedMessage, Session, SessionEnd
 
 HELLO_S = 5.0
 """How long a caller may take to identify itself. It may be a command on a busy machine."""

@@ -16,45 +16,34 @@ Use it on one event loop. Unknown clients are refused with a reason, counted, an
 reason and host. Nothing that they send can stop the replica.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl
 from collections import Counter
+from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy from random import Random
 
 from msgspec.structs import replace
 
 from fusee.base.addresses import join_address, split_address
 from fusee.base.limits import OPERATOR_CONNECTIONS_MAX, UNIDENTIFIED_CONNECTIONS_MAX
-from fusee.io.net.admin_connection import AdminConnection
+from fusee.io.net.admin_connection import AdminConnection, RequestHandler
 from fusee.io.net.cert_rotation import CertRotation
 from fusee.io.net.listener import Listener
 from fusee.io.net.peer_connection import HELLO_S, PeerConnection
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.io.net.tls import peer_expires_at_s, reason_of
-from fusee.vr.messages import encode
-from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
-from fusee.wire.hello import Purpose, in_epoch, number_of
-from fusee.wire.session import Session, message_frame
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from random import Random
-
-    from fusee.base.measurements import PeerTraffic
-    from fusee.io.net.admin_connection import RequestHandler
-    from fusee.io.net.rpc import RpcTransport
-    from fusee.io.net.tls import Tls
-    from fusee.log.superblock import Member
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.reconfig.members import MemberTable
-    from fusee.wire.frame import BadFrame
-    from fusee.wire.hello import LocalIdentity
-    from fusee.wire.session import ReceivedMessage
+from fusee.io.net.tls import Tls, peer_expires_at_s, reason_of
+from fusee.vr.messages import AnyMessage, encode
+from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM, MemberTable
+from fusee.wire.hello import LocalIdentity, Purpose, in_epoch, number_of
+from fusee.wire.session import ReceivedMessage, Session, message_frame
+lazy from fusee.base.measurements import PeerTraffic
+lazy from fusee.io.net.rpc import RpcTransport
+lazy from fusee.log.superblock import Member
+lazy from fusee.wire.frame import BadFrame
 
 RECONNECT_S_MIN, RECONNECT_S_MAX = 0.005, 0.2
 REMOVED_RECONNECT_S = 5.0

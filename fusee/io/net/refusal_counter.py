@@ -1,7 +1,5 @@
 """Count refused connections, and log each kind once."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from fusee.base.logging import logger

@@ -9,23 +9,18 @@ Changed files are noticed at the next new connection, and by a periodic check on
 The hello (`fusee.wire.hello`) checks whose certificate it is, by its subjectAltName.
 """
 
-from __future__ import annotations
-
 import ssl
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from os import PathLike
 
 import msgspec
 
 from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from os import PathLike
-
 
 LOGGER = logger("fusee.peers")
 Chain = list[dict[str, Any]]

@@ -8,10 +8,6 @@ prevent that, they are formatted as uncertain about every batch of the initial l
 cannot elect a primary without slot 0 until they hold its log.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.errors import DirectoryRefused
@@ -22,9 +18,7 @@ from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.superblock import BatchId, Checkpoint, Member, Role, UncertainOps
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.reconfig.members import FIRST_EPOCH
-
-if TYPE_CHECKING:
-    from fusee.log.device import Device
+lazy from fusee.log.device import Device
 
 NO_CHECKPOINT = Checkpoint()
 

@@ -7,25 +7,18 @@ faster to read. A group of records is never split.
 A crash leaves a partial log that looks complete, so give the directory its final name last.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.io.wal.standalone import StandaloneLog
-from fusee.log.batch import DATA, build_batch, sections
+from fusee.log.batch import DATA, Batch, build_batch, sections
 from fusee.record.group import join_sections
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from fusee.io.wal.files import NewGroup
-    from fusee.log.batch import Batch
-    from fusee.log.device import Device
-    from fusee.log.segment import SegmentSizes
+lazy from fusee.io.wal.files import NewGroup
+lazy from fusee.log.device import Device
+lazy from fusee.log.segment import SegmentSizes
 
 
 class Packed(msgspec.Struct):

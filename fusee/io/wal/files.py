@@ -4,10 +4,8 @@ A crash may interrupt each sequence of writes at any point. The docstrings say w
 then finds.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Iterable
 
 import msgspec
 
@@ -16,12 +14,13 @@ from fusee.base.errors import DirectoryRefused, StorageFull
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, MIB, SHARD_COUNT, STORAGE_RESERVE_BYTES
 from fusee.log import superblock as sb
-from fusee.log.device import NoSpace
+from fusee.log.device import Device, NoSpace
 from fusee.log.recovery.read_window import raise_unless_disk_error, read_blocks
 from fusee.log.segment import (
     DATA_START,
     HEADER_COPIES,
     BadSegment,
+    Fill,
     SegmentHeader,
     SegmentSizes,
     choose_header,
@@ -43,16 +42,10 @@ from fusee.log.superblock import (
     SuperblockVersion,
     UncertainOps,
 )
+lazy from fusee.log.segment_writer import SegmentPlan
 
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
-    from fusee.log.device import Device
-    from fusee.log.segment import Fill
-    from fusee.log.segment_writer import SegmentPlan
-
-    type Saving[T] = Generator[tuple[int, bytes], None, T]
-    """Yields the offset and content of each copy. Each must be durable before the next."""
+type Saving[T] = Generator[tuple[int, bytes], None, T]
+"""Yields the offset and content of each copy. Each must be durable before the next."""
 
 _SEQ_BEFORE_FIRST = 1
 """The local_seq of the first segment's fill. 0 is unused, so that no tag is all zeros."""

@@ -4,28 +4,19 @@ A failed write stops the log permanently, because the disk's content is then unk
 write is not retried, and every later operation raises `EngineStopped`.
 """
 
-from __future__ import annotations
-
 import errno
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped, StorageFull
 from fusee.io.wal.files import is_storage_low, make_segment
 from fusee.log.archive_hold import ArchiveHold
-from fusee.log.device import NoSpace, NotBegun
+from fusee.log.device import Device, NoSpace, NotBegun, Submitter
 from fusee.log.full_trim import FullTrim
-from fusee.log.segment import fill
-from fusee.log.segment_writer import SegmentWriter
+from fusee.log.segment import Fill, fill
+from fusee.log.segment_writer import SegmentPlan, SegmentWriter
 from fusee.log.superblock import FILE as SUPERBLOCK
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.log.device import Device, Submitter
-    from fusee.log.segment import Fill
-    from fusee.log.segment_writer import SegmentPlan
-    from fusee.log.superblock import Superblock, SuperblockVersion
+from fusee.log.superblock import Superblock, SuperblockVersion
 
 
 class WriteAheadLog[W: SegmentWriter]:

@@ -1,25 +1,19 @@
 """Log maintenance off the hot path: preallocate segments, and check free space and the files."""
 
-from __future__ import annotations
-
 import errno
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Any
+lazy import asyncio
 
 from fusee.base.errors import StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.base.logging import logger
 from fusee.io.wal.paced_fill import paced_fill
 from fusee.log.device import NotBegun
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-    from typing import Any
-
-    from fusee.io.host.environment import BackgroundJob, Environment
-    from fusee.io.wal.log_base import WriteAheadLog
-    from fusee.log.segment_writer import SegmentPlan
+lazy from fusee.io.host.environment import BackgroundJob, Environment
+lazy from fusee.io.wal.log_base import WriteAheadLog
+lazy from fusee.log.segment_writer import SegmentPlan
 
 LOGGER = logger("fusee")
 SPACE_CHECK_S = 1.0

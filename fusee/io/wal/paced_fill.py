@@ -1,18 +1,10 @@
 """Fill a new segment in small durable pieces that follow the log's progress (S-24)."""
 
-from __future__ import annotations
+from collections.abc import Callable, Iterator
 
-from typing import TYPE_CHECKING
-
-from fusee.io.host.pacer import PIECE_BYTES
+from fusee.io.host.pacer import PIECE_BYTES, Pacer
 from fusee.log.device import FLUSH
-from fusee.log.segment import empty_piece
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from fusee.io.host.pacer import Pacer
-    from fusee.log.segment import SegmentHeader
+from fusee.log.segment import SegmentHeader, empty_piece
 
 PIECES_AT_ONCE_MAX = 16
 INTERVAL_S = 0.02

@@ -4,25 +4,18 @@ The plan copies the positions of the batches. If their segment is recycled meanw
 fail their checks, and the batches count as unreadable like any that were trimmed (H-3).
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-from fusee.log.content import BatchRange
+from fusee.log.content import BatchRange, FramePosition
 from fusee.log.lookup import BatchReader
 from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX
 from fusee.vr.catch_up import fit_in_message
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.content import FramePosition
-    from fusee.log.device import Device
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import BatchId
-    from fusee.vr.ready import ReadLog
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.device import Device
+lazy from fusee.log.segment import SegmentHeader
+lazy from fusee.log.superblock import BatchId
+lazy from fusee.vr.ready import ReadLog
 
 
 class _Excerpt(BatchRange):

@@ -9,7 +9,8 @@ store. Which replica's log is newest depends on views before length: see `ReadOn
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.files import read_copies
@@ -17,16 +18,11 @@ from fusee.log import superblock as sb
 from fusee.log.lookup import BatchReader
 from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan
-from fusee.log.superblock import BatchId
+from fusee.log.superblock import BatchId, Superblock
 from fusee.vr.reconfig.members import FIRST_EPOCH
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.device import Device
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.log.superblock import Superblock
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.device import Device
+lazy from fusee.log.recovery.log_end import LogEnd
 
 
 class WholeLog(NamedTuple):

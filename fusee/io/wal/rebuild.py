@@ -7,10 +7,8 @@ zeros, which the scan reads as it reads any damage (S-14). Until the superblock 
 segments, the old log is in force and unchanged, so a crash makes the next open start over.
 """
 
-from __future__ import annotations
-
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -18,35 +16,28 @@ from fusee.base.checksum import NO_HASH, hash128
 from fusee.base.errors import DirectoryRefused, StorageFull
 from fusee.base.limits import BLOCK_SIZE, MIB
 from fusee.io.wal.files import save_superblock
-from fusee.log.batch import BadBatch, decode_batch
+from fusee.log.batch import BadBatch, Batch, decode_batch
 from fusee.log.boot import SEQ_GAP
 from fusee.log.bracket import BracketNote, bracket_gen
-from fusee.log.device import NoSpace
+from fusee.log.device import Device, NoSpace
 from fusee.log.frame import FrameKind, encode_frame_into
 from fusee.log.recovery.chain import frame_at
 from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.recovery.replica_scan import MemberBarred
-from fusee.log.recovery.salvage import OldSegment, salvage
+from fusee.log.recovery.salvage import OldSegment, SalvagedBatch, SalvagedLog, salvage
 from fusee.log.recovery.standalone_scan import load_header
-from fusee.log.replica_writer import batch_frame, begin_frame, seal_frame
+from fusee.log.replica_writer import NewFrame, batch_frame, begin_frame, seal_frame
 from fusee.log.segment import (
     DATA_START,
     SegmentHeader,
+    SegmentSizes,
     damaged_name,
     fill,
     make_header,
     segment_name,
     segment_number,
 )
-from fusee.log.superblock import BatchId, LogBase, UncertainOps
-
-if TYPE_CHECKING:
-    from fusee.log.batch import Batch
-    from fusee.log.device import Device
-    from fusee.log.recovery.salvage import SalvagedBatch, SalvagedLog
-    from fusee.log.replica_writer import NewFrame
-    from fusee.log.segment import SegmentSizes
-    from fusee.log.superblock import Superblock, SuperblockVersion
+from fusee.log.superblock import BatchId, LogBase, Superblock, SuperblockVersion, UncertainOps
 
 _LOST_FRAME: Final = hash128(b"lost frame")
 """Stands for the hash of the frame that a block of zeros takes the place of."""

@@ -10,9 +10,10 @@ A single batch for an idle log, which is the normal case, bypasses the queue.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable, Generator, Sequence
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -22,10 +23,11 @@ from fusee.io.wal.log_base import WriteAheadLog
 from fusee.io.wal.planned_read import plan_read
 from fusee.log import superblock as sb
 from fusee.log.bracket import BracketNote, bracket_gen
-from fusee.log.content import Bracket
-from fusee.log.device import NotBegun
+from fusee.log.content import Bracket, FramePosition, LogContent
+from fusee.log.device import Device, NotBegun, Submitter
 from fusee.log.lookup import BatchReader, scrub_piece
 from fusee.log.replica_writer import (
+    NewFrame,
     ReplicaWriter,
     batch_frame,
     begin_frame,
@@ -34,25 +36,17 @@ from fusee.log.replica_writer import (
 )
 from fusee.log.retained_length import GO_AT_ONCE_MAX, first_held, first_kept
 from fusee.log.start_points import enter_segment
-from fusee.log.superblock import BatchId, LogBase, Role
+from fusee.log.superblock import BatchId, Checkpoint, LogBase, Role, Superblock, SuperblockVersion
 from fusee.vr.log_write import identity_of
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Rewrite, Save, Stage, Write
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.segment import SegmentHeader
+lazy from fusee.log.segment_writer import SegmentPlan
+lazy from fusee.vr.reconfig.members import MemberTable
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.content import FramePosition, LogContent
-    from fusee.log.device import Device, Submitter
-    from fusee.log.replica_writer import NewFrame
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.segment_writer import SegmentPlan
-    from fusee.log.superblock import Checkpoint, Superblock, SuperblockVersion
-    from fusee.vr.reconfig.members import MemberTable
-
-    Done = Callable[[BaseException | None], None]
-    Steps = Generator[tuple[str, int, memoryview] | None]
-    """Yields writes, each of which must be durable before the next. None waits for a segment."""
+type Done = Callable[[BaseException | None], None]
+type Steps = Generator[tuple[str, int, memoryview] | None]
+"""Yields writes, each of which must be durable before the next. None waits for a segment."""
 
 
 class DurableLog(NamedTuple):

@@ -11,10 +11,7 @@ The reservation is cleared once there is a superblock. Otherwise an operator who
 directory but left this file would get a member with its old identity and none of its data.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -24,10 +21,8 @@ from fusee.base.limits import BLOCK_SIZE
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import FILE as SUPERBLOCK
-
-if TYPE_CHECKING:
-    from fusee.log.device import Device
-    from fusee.log.superblock import Member, SuperblockVersion
+from fusee.log.superblock import Member, SuperblockVersion
+lazy from fusee.log.device import Device
 
 FILE = "reserved"
 

@@ -7,9 +7,9 @@ is in flight at a time.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -28,25 +28,19 @@ from fusee.io.wal.files import (
 )
 from fusee.io.wal.log_base import WriteAheadLog
 from fusee.log.boot import next_boot
-from fusee.log.device import NotBegun
+from fusee.log.device import Device, NotBegun, Submitter
 from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
 from fusee.log.index import read_batches
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.log.standalone_writer import LogWriter, writer_after_scan
-from fusee.log.superblock import Checkpoint
+from fusee.log.superblock import Checkpoint, LogBase, Superblock, SuperblockVersion
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.recovery.log_end import LogEnd
+lazy from fusee.log.segment_writer import SegmentPlan
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.log.batch import Batch
-    from fusee.log.device import Device, Submitter
-    from fusee.log.recovery.log_end import LogEnd
-    from fusee.log.segment_writer import SegmentPlan
-    from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
-
-    Done = Callable[[BaseException | None], None]
-    _Held = tuple[Batch, int, Done]
+type Done = Callable[[BaseException | None], None]
+type _Held = tuple[Batch, int, Done]
 
 
 _BATCH = FrameKind.BATCH

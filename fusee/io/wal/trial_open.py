@@ -5,10 +5,9 @@ headers and every frame since the base, and a running replica can repair none of
 repeats the checks of an open, with the open's own code, in small steps on the node's thread.
 """
 
-from __future__ import annotations
-
 import errno
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Iterator
+from typing import Final
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import KIB
@@ -17,12 +16,8 @@ from fusee.log import superblock as sb
 from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import require_header, segment_numbers
 from fusee.log.segment import segment_name
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from fusee.io.wal.replica import DurableLog, ReplicaLog
-    from fusee.log.device import Device
+lazy from fusee.io.wal.replica import DurableLog, ReplicaLog
+lazy from fusee.log.device import Device
 
 LOGGER = logger("fusee.node")
 SECOND_NS: Final = 1_000_000_000

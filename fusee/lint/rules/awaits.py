@@ -1,17 +1,10 @@
 """An operation that lacks its `await`, and a `continue_as_new` that lacks its `return`."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
-from fusee.lint.workflow_code import has_decorator
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+from fusee.lint.workflow_code import WorkflowFunction, has_decorator
 
 _OPERATIONS = frozenset(
     {"step", "sleep", "sleep_until", "wait_for", "condition", "await_completion", "map"}

@@ -1,20 +1,14 @@
 """Calls whose result or effect differs on replay: clocks, randomness, I/O, threads and steps."""
 
-from __future__ import annotations
-
 import ast
 import re
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterator
+from typing import NamedTuple
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
 from fusee.lint.uses import is_only_logged
-from fusee.lint.workflow_code import has_decorator
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+from fusee.lint.workflow_code import WorkflowFunction, has_decorator
 
 
 class _Forbidden(NamedTuple):

@@ -3,17 +3,11 @@
 If the wait already has its signal, the `await` reads it, and the next run does not get it (CN-8).
 """
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 
 def check(function: WorkflowFunction) -> Iterator[Violation]:

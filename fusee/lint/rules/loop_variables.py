@@ -4,18 +4,12 @@ A step's function starts only after its record is durable. If the loop continues
 function sees the variable's last value.
 """
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.sources import Scope
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _LOOPS = (
     *(ast.For, ast.AsyncFor, ast.While),

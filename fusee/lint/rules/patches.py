@@ -4,19 +4,12 @@ Each call of `ctx.patched` is decided on its own. A run that waits between two p
 deploy takes the old branch at the first, and the new branch at the second.
 """
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
-from fusee.lint.sources import Function
+from fusee.lint.sources import Function, Scope
 from fusee.lint.workflow_code import WorkflowFunction
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.sources import Scope
 
 _Question = tuple[str, str, ast.Call]
 """A patch ID as source text, the method of `ctx`, and the call whose answer chooses a branch."""

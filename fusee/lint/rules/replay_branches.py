@@ -1,16 +1,10 @@
 """Find an operation that depends on `ctx.is_replaying`. A replay would take the other branch."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _UNRECORDED = ("", "journal_size", "options", "set_status_text")
 """The methods of `ctx` that a replay does not compare. The empty name is that of no method."""

@@ -1,20 +1,14 @@
 """Code that depends on the order of a set. Each process orders a set of strings differently."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
 from fusee.lint.unordered_uses import ignores_order, is_commutative, may_tie
 from fusee.lint.uses import is_only_logged
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.sources import Module
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.sources import Module
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _SET_TYPES = frozenset(
     {

@@ -1,18 +1,12 @@
 """Find a wait for a lock, an event, a queue or a future that all runs of a process share."""
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.sources import Definition, Module, Project
-    from fusee.lint.workflow_code import WorkflowFunction
+lazy from fusee.lint.sources import Definition, Module, Project
+lazy from fusee.lint.workflow_code import WorkflowFunction
 
 _SOURCES = frozenset({
     "Barrier", "BoundedSemaphore", "CapacityLimiter", "Condition", "Event", "Future", "LifoQueue",

@@ -5,22 +5,14 @@ alone, such as a client that a step opens on first use. A replay does not call t
 update either, so the same rule applies to it.
 """
 
-from __future__ import annotations
-
 import ast
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
-from fusee.lint.sources import Function, Scope, own_nodes, parameters
+from fusee.lint.sources import Function, Module, Scope, own_nodes, parameters
 from fusee.lint.uses import is_only_logged
-from fusee.lint.workflow_code import has_decorator
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.lint.sources import Module
-    from fusee.lint.workflow_code import WorkflowFunction
+from fusee.lint.workflow_code import WorkflowFunction, has_decorator
 
 _CHANGING_METHODS = frozenset({
     "add", "append", "appendleft", "clear", "discard", "extend", "insert", "pop", "popitem",

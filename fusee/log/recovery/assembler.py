@@ -8,24 +8,14 @@ Every frame also names the log that it belongs to. So a bracket whose last frame
 counts as installed if a later frame belongs to its log (I-1, I-3).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.checksum import NO_HASH
 from fusee.base.limits import STOP_STEPS_BYTES
-from fusee.log.batch import HEADER_SIZE, BadBatch, decode_batch, decode_header
-from fusee.log.bracket import note_of
-from fusee.log.content import Bracket, LogContent
-from fusee.log.frame import ENVELOPE_SIZE, FrameKind
+from fusee.log.batch import HEADER_SIZE, BadBatch, Batch, decode_batch, decode_header
+from fusee.log.bracket import BracketNote, note_of
+from fusee.log.content import BatchRange, Bracket, FramePosition, LogContent
+from fusee.log.frame import ENVELOPE_SIZE, Envelope, FrameKind
 from fusee.log.recovery.damage import NEWER_BATCH
 from fusee.log.superblock import BatchId, LogBase
-
-if TYPE_CHECKING:
-    from fusee.log.batch import Batch
-    from fusee.log.bracket import BracketNote
-    from fusee.log.content import BatchRange, FramePosition
-    from fusee.log.frame import Envelope
 
 
 class InconsistentLog(Exception):

@@ -4,10 +4,6 @@ This is the fast path of the recovery scan, and later reads use it too. It only 
 `fusee.log.recovery.damage` does the slower work of finding out why a frame is missing.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.advice import RESTORE_OR_REPLACE
@@ -24,12 +20,10 @@ from fusee.log.frame import (
     split_units,
 )
 from fusee.log.segment import DATA_START
-from fusee.log.superblock import LogBase, SuperblockFault, SuperblockRefused
+from fusee.log.superblock import LogBase, Superblock, SuperblockFault, SuperblockRefused
 from fusee.log.tags import BLOCK
-
-if TYPE_CHECKING:
-    from fusee.log.recovery.read_window import ReadWindow
-    from fusee.log.superblock import Superblock
+lazy from fusee.log.bracket import begins_write
+lazy from fusee.log.recovery.read_window import ReadWindow
 
 
 class Chain:
@@ -86,8 +80,6 @@ class Chain:
         That proves that the disk lost a write (S-18). The first frame of a segment is exempt,
         because its predecessor may be anywhere in the previous segment.
         """
-        from fusee.log.bracket import begins_write  # A late import (LI-1).
-
         is_later = envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
         follows_another = offset > DATA_START and envelope.prev_local != self.prev_local
         return is_later and follows_another and begins_write(envelope)

@@ -7,9 +7,7 @@ batch was durable (S-12). With a witness, any damage counts as lost data.
 The case numbers refer to the table in docs/internals/log.md.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -28,8 +26,8 @@ from fusee.log.frame import (
     split_units,
 )
 from fusee.log.recovery.log_end import EndClass, LogPosition
-from fusee.log.recovery.read_window import ReadWindow
-from fusee.log.segment import DATA_START
+from fusee.log.recovery.read_window import ReadFunction, ReadWindow
+from fusee.log.segment import DATA_START, SegmentHeader
 from fusee.log.superblock import BatchId, SuperblockFault, SuperblockRefused
 from fusee.log.tags import (
     BLOCK_UNITS,
@@ -39,13 +37,7 @@ from fusee.log.tags import (
     UnitTag,
     is_older,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from fusee.log.recovery.chain import Chain
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.segment import SegmentHeader
+lazy from fusee.log.recovery.chain import Chain
 
 SEARCH_BYTES = FRAME_BYTES_MAX * (1 + WRITES_IN_FLIGHT_MAX)
 """How far to search for a witness: past the longest frame and all writes in flight with it."""

@@ -5,8 +5,6 @@ a provably older tag. A bad checksum alone is never torn. The case numbers refer
 docs/internals/log.md.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

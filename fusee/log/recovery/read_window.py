@@ -5,15 +5,11 @@ damage and searches on after it. An error that does not come from the disk, such
 permission or a lack of descriptors, is raised instead.
 """
 
-from __future__ import annotations
-
 import errno
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from fusee.base.limits import BLOCK_SIZE, MIB
-
-if TYPE_CHECKING:
-    from fusee.log.segment import SegmentHeader
+lazy from fusee.log.segment import SegmentHeader
 
 READ_BYTES: Final = 1 * MIB
 _NOT_OF_THE_DISK: Final = frozenset(

@@ -6,42 +6,29 @@ where no newer frame follows. That end is certain if a unit there was never writ
 otherwise. If the frames do not form a consistent log, `fusee.log.recovery.salvage` takes over.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE, SEGMENT_SIZE
-from fusee.log.batch import BadBatch
+from fusee.log.batch import BadBatch, Batch
 from fusee.log.bracket import begins_write
-from fusee.log.content import BatchRange, FramePosition
-from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
+from fusee.log.content import BatchRange, FramePosition, LogContent
+from fusee.log.frame import ENVELOPE_SIZE, Envelope, FrameKind, frame_bytes
 from fusee.log.recovery.assembler import InconsistentLog, LogAssembler
 from fusee.log.recovery.chain import Chain, frame_at
-from fusee.log.recovery.damage import DISOWNED, find_cause, later_envelopes
+from fusee.log.recovery.damage import DISOWNED, DamageFinding, find_cause, later_envelopes
 from fusee.log.recovery.log_end import EndClass, LogEnd, LogPosition
-from fusee.log.recovery.read_window import ReadWindow
+from fusee.log.recovery.read_window import ReadFunction, ReadWindow
 from fusee.log.recovery.standalone_scan import load_headers
 from fusee.log.recovery.uncertain_tail import count_lost, is_abandoned, last_op_hidden
-from fusee.log.segment import DATA_START
+from fusee.log.segment import DATA_START, SegmentHeader
 from fusee.log.start_points import enter_segment
-from fusee.log.superblock import BatchId, LogBase
+from fusee.log.superblock import BatchId, LogBase, Superblock
 from fusee.log.tags import UNIT_CONTENT
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.log.content import LogContent
-    from fusee.log.frame import Envelope
-    from fusee.log.recovery.damage import DamageFinding
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import Superblock
-
-    Later = tuple[LogPosition, Envelope]
+type Later = tuple[LogPosition, Envelope]
 
 
 class MemberBarred(DirectoryRefused):

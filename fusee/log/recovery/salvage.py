@@ -8,10 +8,8 @@ and the batches themselves prove to be in the log of the superblock's log view.
 Nothing is written here; `fusee.io.wal.rebuild` writes the result as a new log.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import msgspec
 
@@ -20,22 +18,14 @@ from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import BadBatch, decode_batch
 from fusee.log.bracket import begins_write
-from fusee.log.frame import FrameKind, split_units
+from fusee.log.frame import Envelope, FrameKind, split_units
 from fusee.log.recovery.chain import Chain, frame_at
 from fusee.log.recovery.damage import NEWER_BATCH, checked_envelope
-from fusee.log.recovery.read_window import ReadWindow
+from fusee.log.recovery.read_window import ReadFunction, ReadWindow
 from fusee.log.recovery.replica_scan import MemberBarred
-from fusee.log.segment import DATA_START
-from fusee.log.superblock import BatchId
+from fusee.log.segment import DATA_START, SegmentHeader
+from fusee.log.superblock import BatchId, Superblock
 from fusee.log.tags import BLOCK_UNITS, UnitTag, fitting_key, is_older
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.log.frame import Envelope
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import Superblock
 
 
 class OldSegment(msgspec.Struct, frozen=True):

@@ -12,9 +12,7 @@ witness ends the log, and the caller must report it from `scan.end`.
 The scan only reads, so it destroys no evidence (S-11).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
@@ -25,7 +23,12 @@ from fusee.log.index import IndexEntry, LogIndex, SegmentStart
 from fusee.log.recovery.chain import Chain, ChainCursor, ChainedFrame
 from fusee.log.recovery.damage import Evidence, end_class, find_cause, find_evidence
 from fusee.log.recovery.log_end import EndClass, LogEnd, LogPosition
-from fusee.log.recovery.read_window import ReadWindow, raise_unless_disk_error, read_blocks
+from fusee.log.recovery.read_window import (
+    ReadFunction,
+    ReadWindow,
+    raise_unless_disk_error,
+    read_blocks,
+)
 from fusee.log.segment import (
     DATA_START,
     HEADER_COPIES,
@@ -36,13 +39,8 @@ from fusee.log.segment import (
     segment_name,
     segment_number,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.log.batch import Batch
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.superblock import Superblock
+lazy from fusee.log.batch import Batch
+lazy from fusee.log.superblock import Superblock
 
 
 class LogScan:

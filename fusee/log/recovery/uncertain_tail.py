@@ -6,24 +6,15 @@ A disk loses whole pages or stripes, not single frames. Each damaged block may h
 acknowledged batch, so the replica must not deny any of them in a view change.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
 
 from fusee.base.limits import BLOCK_SIZE
-from fusee.log.frame import BadFrame, FrameKind, decode_envelope, split_units
-from fusee.log.recovery.read_window import ReadWindow
-from fusee.log.segment import DATA_START
+from fusee.log.frame import BadFrame, Envelope, FrameKind, decode_envelope, split_units
+from fusee.log.recovery.read_window import ReadFunction, ReadWindow
+from fusee.log.segment import DATA_START, SegmentHeader
 from fusee.log.tags import BLOCK_UNITS, UnitTag, is_older
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.log.frame import Envelope
-    from fusee.log.recovery.log_end import LogPosition
-    from fusee.log.recovery.read_window import ReadFunction
-    from fusee.log.segment import SegmentHeader
-    from fusee.log.superblock import Superblock
+lazy from fusee.log.recovery.log_end import LogPosition
+lazy from fusee.log.superblock import Superblock
 
 
 def is_abandoned(envelope: Envelope, superblock: Superblock) -> bool:

@@ -7,8 +7,8 @@ same command can finish an interrupted init, or undo it while no replica has the
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -25,7 +25,7 @@ from fusee.io.wal.files import (
 )
 from fusee.io.wal.reservation import Reservation, format_member, load_reservation, save_reservation
 from fusee.log.recovery.standalone_scan import LogScan
-from fusee.log.superblock import BatchId, Checkpoint
+from fusee.log.superblock import BatchId, Checkpoint, Superblock
 from fusee.store.catch_up import apply_missing_batches
 from fusee.store.checkpoint.export import checkpoint_at
 from fusee.store.validation import open_database
@@ -47,17 +47,12 @@ from fusee.wire.admin_messages import (
 )
 from fusee.wire.hello import TEXT_MAX, LocalIdentity
 from fusee.wire.member_table import has_room, is_table
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.replica_settings import ReplicaSettings
-    from fusee.io.host.environment import Environment
-    from fusee.io.net.tls import Tls
-    from fusee.log.device import Device
-    from fusee.log.superblock import Superblock
-    from fusee.store.stores import Stores
-    from fusee.vr.messages import AnyMessage
+lazy from fusee.base.replica_settings import ReplicaSettings
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.log.device import Device
+lazy from fusee.store.stores import Stores
+lazy from fusee.vr.messages import AnyMessage
 
 
 class ReplicaIdentity(msgspec.Struct, frozen=True):

@@ -4,10 +4,6 @@ A request that names another view than the current one is refused, because the o
 an outdated state of the group (AD-5).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.copy_progress import CopyPhase, CopyProgress
 from fusee.node.addresses import ReplicaAddresses
 from fusee.node.admin.reconfig import ReconfigRequests
@@ -45,16 +41,13 @@ from fusee.wire.admin_messages import (
     ViewBegun,
     ViewHistoryReply,
 )
-from fusee.wire.hello import in_epoch
-
-if TYPE_CHECKING:
-    from fusee.io.net.tls import Tls
-    from fusee.log.superblock import Member, Origin
-    from fusee.node.admin.handover import HandoverBridge
-    from fusee.node.group_node import GroupNode
-    from fusee.vr.state import ReplicaState
-    from fusee.vr.status import PeerStatus
-    from fusee.wire.hello import LocalIdentity
+from fusee.wire.hello import LocalIdentity, in_epoch
+lazy from fusee.io.net.tls import Tls
+lazy from fusee.log.superblock import Member, Origin
+lazy from fusee.node.admin.handover import HandoverBridge
+lazy from fusee.node.group_node import GroupNode
+lazy from fusee.vr.state import ReplicaState
+lazy from fusee.vr.status import PeerStatus
 
 DAMAGED_OPS_MAX = 32
 """The most damaged ops in one status reply."""

@@ -9,21 +9,16 @@ hang, and the node hands over without it (HO-4). A request to quiesce before the
 takes the same way (`fusee.node.quiescence`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.base.logging import logger
 from fusee.node.quiescence import ENGINE_IS_LATE, QuiesceCallback, ReportInterrupted
 from fusee.wire.admin_messages import InterruptedStep, OperationStarted
-
-if TYPE_CHECKING:
-    from fusee.io.host.wakeup import Wake
-    from fusee.node.group_node import GroupNode
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.node.group_node import GroupNode
 
 LOGGER = logger("fusee")
 HandoverCallback = Callable[[int, float, ReportInterrupted], None]

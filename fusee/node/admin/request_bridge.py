@@ -1,16 +1,12 @@
 """Pass an operator's request about runs from the node's thread to the engine, and back."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from fusee.wire.admin_messages import RequestRefusal, RequestRefusalReason, RunsAnswer
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-
-    Handler = Callable[[bytes], Coroutine[Any, Any, bytes]]
+type Handler = Callable[[bytes], Coroutine[Any, Any, bytes]]
 
 
 class RequestBridge:

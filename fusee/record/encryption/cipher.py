@@ -1,7 +1,5 @@
 """The interface of a cipher, through which the pure layers encrypt and decrypt."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from fusee.base.errors import KeyMissing

@@ -7,16 +7,12 @@ encrypted only if it is listed.
 The table is part of the stored format (EN-2): a released field never moves between the two sets.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, get_args
+from collections.abc import Container
+from typing import get_args
 
 import msgspec
 
 from fusee.record.kinds import AnyRecord
-
-if TYPE_CHECKING:
-    from collections.abc import Container
 
 ENCRYPTED = frozenset(
     {

@@ -10,26 +10,19 @@ the run's ID and ordinal, so a ciphertext fails to decrypt in any other place.
 The `Encrypted` record comes last, except that a `Closed` record stays last.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from functools import cache
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Self, cast
+from typing import Any, Self, cast
 
 import msgspec
 from msgspec.structs import replace
 
 from fusee.base.errors import KeyMissing
-from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
+from fusee.record.encryption.cipher import BadCiphertext, Cipher, decrypt, key_id_of
 from fusee.record.encryption.fields import encrypted_fields
 from fusee.record.group import decode_journal, decode_records, encode_records, split_journal
-from fusee.record.kinds import Closed, Encrypted
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.record.kinds import AnyRecord, StoredRecord
+from fusee.record.kinds import AnyRecord, Closed, Encrypted, StoredRecord
 
 _MOVED = b"\xff"
 """What is stored in place of a value that is in the ciphertext. It is not valid JSON."""

@@ -6,24 +6,18 @@ period is short. Calls wait too, and then go to the next primary. Before the end
 engine does the same, but the node ends the reign. See HO-1 to HO-7 in docs/internals/runtime.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
-from fusee.base.clock import FOREVER_NS
+from fusee.base.clock import FOREVER_NS, Clock
 from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.executor.attempt import log_cut_off
 from fusee.wire.admin_messages import InterruptedStep
-
-if TYPE_CHECKING:
-    from fusee.base.clock import Clock
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.commit_log import GroupCommitLog
-    from fusee.engine.roles import Roles
-    from fusee.executor.runner import StepRunner
-    from fusee.node.quiescence import ReportInterrupted
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.commit_log import GroupCommitLog
+lazy from fusee.engine.roles import Roles
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.node.quiescence import ReportInterrupted
 
 UNWIND_S = 0.1
 """How long a function that was cut off may take to end, before it may run on the next primary."""

@@ -5,33 +5,29 @@ store. It exists before the core does. Once the core exists, the backend creates
 which decides when runs execute here and where calls go.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
+lazy from fusee.api.requests import Caller
+lazy from fusee.base.certificate_expiry import CertificateExpiry
+lazy from fusee.base.errors import EngineStopped
+lazy from fusee.base.measurements import Measurements
+lazy from fusee.base.worker_report import WorkerReport
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.io.disk.directory import Directory
+lazy from fusee.log.archive_hold import ArchiveHold
+lazy from fusee.log.device import Device
+lazy from fusee.replay.deploy_check import DeployCheck
+lazy from fusee.replay.deploy_files import DeployFiles
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.runtime.service import Service
+lazy from fusee.vr.status import NodeStatus
 
-    from fusee.api.requests import Caller
-    from fusee.base.certificate_expiry import CertificateExpiry
-    from fusee.base.errors import EngineStopped
-    from fusee.base.measurements import Measurements
-    from fusee.base.worker_report import WorkerReport
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.io.disk.directory import Directory
-    from fusee.log.archive_hold import ArchiveHold
-    from fusee.log.device import Device
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.replay.deploy_files import DeployFiles
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.runtime.parts import EngineParts
-    from fusee.runtime.service import Service
-    from fusee.vr.status import NodeStatus
-
-    GetDeployFiles = Callable[[], DeployFiles]
-    """Reads the files at its first call. Most standalone engines never need them."""
+type GetDeployFiles = Callable[[], DeployFiles]
+"""Reads the files at its first call. Most standalone engines never need them."""
 
 
 class BackendKind(Enum):

@@ -5,10 +5,8 @@ C-13 in docs/internals/replication.md). The node decides that and installs the s
 then switches to it.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.logging import logger
@@ -17,17 +15,11 @@ from fusee.engine.residency.timer_index import TimerIndex
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.checkpoint.export import checkpoint_at
 from fusee.store.checkpoint.transfer import CheckpointTransfer
-from fusee.store.location import MemoryLocation
+from fusee.store.location import DatabaseLocation, MemoryLocation
 from fusee.store.validation import create_database, open_database
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.io.host.wakeup import Wake
-    from fusee.log.superblock import Checkpoint, Superblock
-    from fusee.store.location import DatabaseLocation
-    from fusee.store.stores import Stores
-
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.log.superblock import Checkpoint, Superblock
+lazy from fusee.store.stores import Stores
 
 LOGGER = logger("fusee")
 

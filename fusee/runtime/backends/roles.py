@@ -2,36 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from fusee.base.clock import FOREVER_NS
-from fusee.base.errors import NotPrimary, RunStoreDamaged
+from fusee.base.errors import EngineStopped, NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.base.logging import logger
 from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.outcome_forwarder import OutcomeForwarder
 from fusee.client.router import RequestRouter
 from fusee.client.start_check import KnownCode
-from fusee.engine.commit_log import PrimaryRole
+from fusee.engine.commit_log import BackupRole, GroupCommitLog, PrimaryRole
 from fusee.engine.residency.crash_loop import CrashLoopGuard, TrialStart
 from fusee.engine.residency.stall_reports import StalledReign
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.errors import EngineStopped
-    from fusee.engine.commit_log import BackupRole, GroupCommitLog
-    from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.runs.run_index import RunIndex
-    from fusee.executor.attempt import Attempt
-    from fusee.executor.lag_admission import MeasureLag
-    from fusee.node.admin.handover import HandoverCallback
-    from fusee.node.quiescence import QuiesceCallback
-    from fusee.runtime.parts import EngineParts
-    from fusee.wire.calls import CallTransport
+lazy from fusee.engine.projection.recovery import Recovery
+lazy from fusee.engine.runs.run_index import RunIndex
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.executor.lag_admission import MeasureLag
+lazy from fusee.node.admin.handover import HandoverCallback
+lazy from fusee.node.quiescence import QuiesceCallback
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.wire.calls import CallTransport
 
 LOGGER = logger("fusee")
 

@@ -1,20 +1,13 @@
 """Create the deploy check of an engine from its settings."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.base.durations import seconds
 from fusee.replay.deploy_check import DeployCheck
 from fusee.replay.runs import ReplayOptions
-from fusee.runtime.config import policy_of
+from fusee.runtime.config import EngineConfig, policy_of
 from fusee.runtime.run_limits import child_limits_of, journal_limits_of
-
-if TYPE_CHECKING:
-    from fusee.io.host.environment import Environment
-    from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.config import EngineConfig
-    from fusee.sdk.registry import Registry
+lazy from fusee.io.host.environment import Environment
+lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.sdk.registry import Registry
 
 
 def create_check(

@@ -1,33 +1,24 @@
 """The deploy check of a standalone engine, which refuses to open after a failure (DC-7)."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Collection
 from contextvars import Context
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.deploy_verdict import DeployState
+from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.logging import logger
-from fusee.replay.deploy_check import unreadable_text
-from fusee.replay.deploy_files import Served, held_runs
+from fusee.replay.deploy_check import DeployCheck, unreadable_text
+from fusee.replay.deploy_files import DeployFiles, Served, held_runs
 from fusee.replay.slices import Slices
 from fusee.replay.survey import stored_run, survey_of
 from fusee.runtime.service import Service
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from fusee.base.deploy_verdict import DeployVerdict
-    from fusee.base.run_survey import RunKey, Survey
-    from fusee.engine.runs.run_index import StoredRun
-    from fusee.engine.runs.run_table import RunTable
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.io.host.environment import Environment
-    from fusee.replay.deploy_check import DeployCheck
-    from fusee.replay.deploy_files import DeployFiles
+lazy from fusee.base.run_survey import RunKey, Survey
+lazy from fusee.engine.runs.run_index import StoredRun
+lazy from fusee.engine.runs.run_table import RunTable
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.io.host.environment import Environment
 
 LOGGER = logger("fusee")
 NOTE_S = 1.0

@@ -5,16 +5,11 @@ is reported as stuck, so that a primary can hand over (RS-24). A timer detects t
 hanging transaction reports nothing and an engine whose calls all wait does not iterate.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.base.limits import STORE_STUCK_S
 from fusee.base.logging import logger
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
 
 LOGGER = logger("fusee")
 

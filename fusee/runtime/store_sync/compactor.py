@@ -1,19 +1,13 @@
 """Compact the run store of an open engine, between two of the store's transactions (RS-51)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.base.logging import logger
 from fusee.store.compaction import CompactionFailed, Rewriter
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.store.applier import BatchApplier
-    from fusee.store.database import Database
-    from fusee.store.location import FileLocation
+lazy from fusee.store.applier import BatchApplier
+lazy from fusee.store.database import Database
+lazy from fusee.store.location import FileLocation
 
 LOGGER = logger("fusee")
 READERS_RETRY_S = 1.0

@@ -6,19 +6,13 @@ budget scan works in every pass of the loop, because it must outpace the work th
 `fusee.engine.residency` decides which runs leave.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+lazy import asyncio
 
 from fusee.engine.residency.memory_budget import MemoryBudget
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable
-
-    from fusee.engine.runs.run_state import RunState
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.io.host.environment import Environment
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.io.host.environment import Environment
 
 RUNS_AT_ONCE = 50
 """How many runs one callback of a budget scan parks, at about 0.1 ms each."""

@@ -6,7 +6,8 @@ commit, so it never delays a step.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+lazy import asyncio
 
 import msgspec
 
@@ -15,8 +16,8 @@ from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.client.journal_prefetch import JournalPrefetcher
 from fusee.client.search import SearchService
-from fusee.engine.projection.fold import no_pause
-from fusee.io.host.environment import FinishedJob, run_inline
+from fusee.engine.projection.fold import StoreState, no_pause
+from fusee.io.host.environment import BackgroundJob, Environment, FinishedJob, run_inline
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.backpressure import StoreBackpressure
 from fusee.runtime.store_sync.eviction import EvictionScanner
@@ -26,22 +27,16 @@ from fusee.store.applier import BatchApplier
 from fusee.store.location import FileLocation
 from fusee.store.rollup_check import RollupCheck
 from fusee.store.scrubber import StoreScrubber
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable, Sequence
-
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.projection.fold import StoreState
-    from fusee.engine.scheduler import RunScheduler
-    from fusee.io.disk.directory import Directory
-    from fusee.io.host.environment import BackgroundJob, Environment
-    from fusee.io.host.wakeup import Wake
-    from fusee.log.full_trim import FullTrim
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.runtime.parts import EngineParts
-    from fusee.runtime.store_sync.startup import OpenedStore
-    from fusee.runtime.store_sync.upkeep import StoreUpkeep
+lazy from fusee.client.local import LocalDispatcher
+lazy from fusee.engine.scheduler import RunScheduler
+lazy from fusee.io.disk.directory import Directory
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.log.full_trim import FullTrim
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.parts import EngineParts
+lazy from fusee.runtime.store_sync.compactor import Compactor
+lazy from fusee.runtime.store_sync.startup import OpenedStore
+lazy from fusee.runtime.store_sync.upkeep import StoreUpkeep
 
 FED_BYTES_MAX = 4 * BATCH_CLOSE_BYTES
 """How many bytes one tick passes to the store."""
@@ -207,9 +202,6 @@ class StoreFeeder:
         """Measures and compacts the store, and trims the log. None if they have no files."""
         place, link = self.stored.place, self._link
         if self._upkeep is None and isinstance(place, FileLocation) and link.full_trim is not None:
-            from fusee.runtime.store_sync.compactor import Compactor  # Late imports (LI-1).
-            from fusee.runtime.store_sync.upkeep import StoreUpkeep
-
             index = self.stored.index
             compactor = Compactor(
                 self.store,

@@ -4,20 +4,14 @@ After a restart, a clock that has jumped ahead looks exactly like an outage. Tim
 both cases, but a deletion can wait until an operator has had time to notice.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.logging import logger
 from fusee.engine.projection.retention import Expired, expired_at
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock_corrections import ClockCorrections
-    from fusee.engine.core import Core
-    from fusee.runtime.engine_node import EngineNode
-    from fusee.store.reader import Reader
+lazy from fusee.base.clock_corrections import ClockCorrections
+lazy from fusee.engine.core import Core
+lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.store.reader import Reader
 
 LOGGER = logger("fusee")
 JUMP_US = 60_000_000

@@ -4,29 +4,23 @@ Those batches are the log's *tail*. The log is read first, and the store is open
 is intact, so a directory that is refused stays unchanged.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections import deque
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable, Iterator, Sequence
+from typing import Protocol
 
 from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, MIB, SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.runs.run_table import DamagedTable
 from fusee.store.failures import is_damage
-from fusee.store.location import MemoryLocation
+from fusee.store.location import DatabaseLocation, MemoryLocation
 from fusee.store.reader import Reader
 from fusee.store.validation import doubt, open_database, unavailable_error
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
-    from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
-    from fusee.log.batch import Batch
-    from fusee.store.database import Database
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.engine.residency.timer_index import TimerIndex
+lazy from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
+lazy from fusee.log.batch import Batch
+lazy from fusee.store.database import Database
 
 READ_BYTES = 4 * BATCH_CLOSE_BYTES
 KEPT_BYTES_MAX = 128 * MIB

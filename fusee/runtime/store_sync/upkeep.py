@@ -4,22 +4,16 @@ A command repeats its request, with one ID, until the work is done. A process th
 ID begins the work, so a restart in between only repeats it.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.store.compaction import usage_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.store_usage import StoreUsage
-    from fusee.log.full_trim import FullTrim
-    from fusee.runtime.store_sync.compactor import Compactor
-    from fusee.store.location import FileLocation
-    from fusee.store.reader import Reader
+lazy from fusee.base.store_usage import StoreUsage
+lazy from fusee.log.full_trim import FullTrim
+lazy from fusee.runtime.store_sync.compactor import Compactor
+lazy from fusee.store.location import FileLocation
+lazy from fusee.store.reader import Reader
 
 REQUESTS_MAX = 64
 """How many IDs are remembered."""

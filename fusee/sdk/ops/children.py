@@ -5,8 +5,9 @@ Each call records everything that its delivery needs, so the engine delivers it 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overload
+from typing import Any, Literal, TypeVar, cast, get_args, overload
 
 import msgspec
 
@@ -33,17 +34,13 @@ from fusee.sdk.op import Op
 from fusee.sdk.ops.later_calls import check_later_call
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.values.failure.recorded import summary_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from fusee.engine.program import OpResult
-    from fusee.engine.steps.step_task import OnCancel
-    from fusee.journal.machine import Machine
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.queues import Queue
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.workflow import Workflow
+lazy from fusee.engine.program import OpResult
+lazy from fusee.engine.steps.step_task import OnCancel
+lazy from fusee.journal.machine import Machine
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.queues import Queue, with_queue
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.workflow import Workflow
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -107,8 +104,6 @@ class ChildOptions(msgspec.Struct, frozen=True):
         self, queue: Queue | str | None, priority: int | None, queue_timeout: Duration | None
     ) -> ChildOptions:
         """Like `updated`, for the options of a queue."""
-        from fusee.sdk.queues import with_queue  # A late import (LI-1).
-
         run = with_queue(self.run, queue, priority, queue_timeout)
         return msgspec.structs.replace(self, run=run)
 

@@ -1,9 +1,8 @@
 """The workflow's side of `ctx.await_completion(...)`."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar, cast
 
 import msgspec
 
@@ -16,19 +15,14 @@ from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_
 from fusee.record.kinds import OpKind, Outcome
 from fusee.sdk.op import Op, StepOp
 from fusee.sdk.ops.later_calls import check_later_call
-from fusee.sdk.step import StepSpec, positive_seconds, spec_of
+from fusee.sdk.step import StepOptions, StepSpec, positive_seconds, spec_of
 from fusee.sdk.unawaited import track_op
 from fusee.values.codec.parsed_json import rewrite_wide
 from fusee.values.codec.payload import Codec, codec_for, register_classes
 from fusee.values.codec.plan import JsonSource
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.program import OpResult
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.step import StepOptions
+lazy from fusee.engine.program import OpResult
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.retry import Duration
 
 T = TypeVar("T")
 

@@ -6,25 +6,19 @@ before any other code can make its predicate false again (UP-7). A replay runs t
 therefore wakes the same waiters, so only the timer of a timeout is recorded.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 import weakref
+from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING
+from types import CodeType
 
 from fusee.base.exits import pass_on_exit
 from fusee.sdk.source import is_users_code, place_text
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import CodeType
-
-    from fusee.loop.tasks import WorkflowFuture
-    from fusee.sdk.activation import Activation
+lazy from fusee.loop.tasks import WorkflowFuture
+lazy from fusee.sdk.activation import Activation
 
 SITES_MAX = 10
 _IN_PREDICATE = "the predicate of ctx.condition: a predicate reads, it changes nothing"

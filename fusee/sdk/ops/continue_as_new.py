@@ -7,11 +7,9 @@ is dropped, and the run fails when it returns anything else.
 The call fixes the arguments of the next run, so no wait receives a signal afterwards (CN-6).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.base.run_rules import RunRules
@@ -19,12 +17,9 @@ from fusee.engine.program import RunOutcome, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
-from fusee.record.kinds import OpKind, Status
+from fusee.record.kinds import OpKind, Started, Status
 from fusee.values.failure.recorded import repr_of
-
-if TYPE_CHECKING:
-    from fusee.journal.machine import Machine
-    from fusee.record.kinds import Started
+lazy from fusee.journal.machine import Machine
 
 IN_HANDLER: ContextVar[Literal["update", "signal"]] = ContextVar("fusee_in_handler")
 """Set in the task of a handler, and in the tasks that it creates."""

@@ -1,25 +1,21 @@
 """Compare the classes of a rebuilt Python error with those that its run first saw (J-25)."""
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from collections.abc import Iterator
+from typing import Any, Protocol, cast
 
 import msgspec
 
 from fusee.base.language import is_host
-from fusee.engine.program import UNDECODED
+from fusee.engine.program import UNDECODED, OpResult
 from fusee.sdk.ops.seen_errors import ErrorReceiver, first_seen, record_classes, report_loss
 from fusee.values.failure.decode import decode_failure, find_class
 from fusee.values.failure.libraries import is_library_class
 from fusee.values.failure.recorded import BASES_ATTRIBUTE, ExceptionRecord
 from fusee.values.main_module import MAIN_NAMES
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.engine.program import OpResult
-    from fusee.journal.machine import Machine
+lazy from fusee.journal.machine import Machine
+lazy from fusee.sdk.ops import moved_classes
+lazy from fusee.sdk.ops.moved_classes import follow_old_name
 
 _read = msgspec.json.Decoder(ExceptionRecord).decode
 _PERMANENT = ("builtins:", "fusee.")
@@ -39,8 +35,6 @@ def read_error(receiver: PythonReceiver, arrival: OpResult) -> Exception:
     seen = None if is_host() else first_seen(machine, position)
     for name in seen or ():
         if find_class(name) is None and _is_first(machine, name):
-            from fusee.sdk.ops.moved_classes import follow_old_name  # A late import (LI-1).
-
             follow_old_name(name)
     error: Exception = (
         decode_failure(arrival.payload) if arrival.value is UNDECODED else arrival.value
@@ -103,8 +97,6 @@ def _review(
     receiver: PythonReceiver, position: int, name: str, seen: dict[str, bool] | None
 ) -> None:
     """Report a class that an error lacks, unless its module may only not be imported yet."""
-    from fusee.sdk.ops import moved_classes  # A late import (LI-1).
-
     module, was_early, history = _module(name), bool(seen and seen[name]), receiver.machine.history
     record = None if history is None else history.errors_seen.get(position)
     if not _is_first(receiver.machine, name, was_early, record and record.build):

@@ -4,19 +4,14 @@ The limit decides in which turn each call is made. A run therefore records its l
 follows the record until the journal ends. Only then does a changed limit take effect (J-23).
 """
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable
+from typing import Any
 
 from fusee.record.kinds import MapLimited
 from fusee.sdk.ops.patches import is_past_journal
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.op import Op
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.op import Op
 
 _SIZE_MAX = 1 << 32
 """A larger limit is never reached, and might not fit into a record."""

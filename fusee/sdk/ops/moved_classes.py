@@ -1,7 +1,5 @@
 """Find out what has become of a recorded error class, without importing a module for it."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from contextlib import suppress

@@ -5,22 +5,17 @@ over too early. Such a race first calls a *catch-up*: a sleep that ends once the
 gone to their waits. Its input is how many signals count as older.
 """
 
-from __future__ import annotations
-
 import weakref
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection
+from typing import Any
+lazy from asyncio import Future
 
 from fusee.loop.evict import Evicted
 from fusee.record.kinds import OpKind, Outcome, Scheduled
 from fusee.sdk.op import Op
 from fusee.sdk.ops.patches import is_past_journal
-
-if TYPE_CHECKING:
-    from asyncio import Future
-    from collections.abc import Collection
-
-    from fusee.engine.program import OpResult
-    from fusee.sdk.activation import Activation
+lazy from fusee.engine.program import OpResult
+lazy from fusee.sdk.activation import Activation
 
 CATCH_UP_NAME = "earlier signals"
 RANKED_KINDS = frozenset((OpKind.SLEEP, OpKind.WAIT, OpKind.CHILD))

@@ -3,18 +3,13 @@
 Plain JSON may leave out a field that a default factory or a validator fills, as with `uuid4()`.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadError
 from fusee.record.kinds import ValueRead
 from fusee.values.codec.exact import FROZEN_MARK, without_layouts
-
-if TYPE_CHECKING:
-    from fusee.journal.machine import Machine
-    from fusee.values.codec.payload import Codec
+lazy from fusee.journal.machine import Machine
+lazy from fusee.values.codec.payload import Codec
 
 
 def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, value: object) -> None:

@@ -6,20 +6,15 @@ of those records. But only the first of them is an update that a client sent, so
 others fail without running. Their failures are ordinary outcomes, which every release can replay.
 """
 
-from __future__ import annotations
-
+from contextvars import Context as VarContext
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import StepCancelled
 from fusee.sdk.step import spec_of
-
-if TYPE_CHECKING:
-    from contextvars import Context as VarContext
-
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.op import StepOp
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.op import StepOp
 
 IN_REPETITION: ContextVar[bool] = ContextVar("fusee_in_repeated_update", default=False)
 """Set in the task of a handler that repeats an update, and in the tasks that it creates."""

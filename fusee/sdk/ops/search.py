@@ -4,8 +4,6 @@ Like a signal, a key is a module-level object. The workflow and its callers shar
 on the name, and a type checker can reject a wrong value.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Iterable, Mapping

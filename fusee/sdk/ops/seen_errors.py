@@ -4,20 +4,15 @@ The code would get another class, and so might take another branch than it has t
 language knows which classes it has, so this module records and judges what the language reports.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Mapping
+from typing import Protocol
 
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.language import worded
 from fusee.record.kinds import ErrorSeen
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.journal.machine import Machine
+lazy from fusee.journal.machine import Machine
 
 _read = msgspec.json.Decoder(dict[str, bool]).decode
 

@@ -5,13 +5,12 @@ engine begins instead of the code, and which has its outcome in the same turn. T
 buffered at the registration are handled within that call, and a flag tells a replay to do the same.
 """
 
-from __future__ import annotations
-
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable
+from contextvars import Context as VarContext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import DecodeError, StepFailed
@@ -28,6 +27,7 @@ from fusee.record.kinds import (
     OpKind,
     Outcome,
     Scheduled,
+    SignalReceived,
 )
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
@@ -35,15 +35,10 @@ from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.untyped_inputs import refuse_mismatch, warn_of_mismatch
 from fusee.values.codec.plan import JsonSource
 from fusee.values.main_module import replayed_module
-
-if TYPE_CHECKING:
-    from contextvars import Context as VarContext
-
-    from fusee.base.diagnostics.policy import Policy
-    from fusee.loop.tasks import WorkflowTask
-    from fusee.record.kinds import SignalReceived
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.messages import Signal
+lazy from fusee.base.diagnostics.policy import Policy
+lazy from fusee.loop.tasks import WorkflowTask
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.messages import Signal
 
 T = TypeVar("T")
 R = TypeVar("R")

@@ -4,21 +4,16 @@ The type of a value comes from its `Signal` or `Update`, so a handler under a pl
 value. Such a handler is correct while its callers are, so only a wrong value is refused.
 """
 
-from __future__ import annotations
-
 import inspect
+from collections.abc import Callable
 from types import CodeType, UnionType
-from typing import TYPE_CHECKING, Any, Union, get_args, get_origin, get_type_hints
+from typing import Any, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
 from fusee.base.errors import DecodeError
 from fusee.base.exits import on_error
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.diagnostics.policy import Policy
-    from fusee.sdk.run_log import RunLog
+lazy from fusee.base.diagnostics.policy import Policy
+lazy from fusee.sdk.run_log import RunLog
 
 _ANNOTATIONS: WeakKeyDictionary[CodeType, Any] = WeakKeyDictionary()
 """The annotation of each handler's input."""

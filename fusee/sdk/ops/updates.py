@@ -5,13 +5,12 @@ next position and a turn of its own, in which its handler starts as a task (UP-1
 the handler ends records the result. Registering a handler records nothing.
 """
 
-from __future__ import annotations
-
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable
+from contextvars import Context as VarContext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import Any, Generic, TypeVar, overload
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
@@ -33,14 +32,10 @@ from fusee.values.codec.plan import JsonSource
 from fusee.values.failure.encode import encode_failure
 from fusee.values.failure.recorded import repr_of, text_of
 from fusee.values.main_module import replayed_module
-
-if TYPE_CHECKING:
-    from contextvars import Context as VarContext
-
-    from fusee.loop.tasks import WorkflowTask
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.messages import Update
-    from fusee.values.codec.payload import Codec
+lazy from fusee.loop.tasks import WorkflowTask
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.messages import Update
+lazy from fusee.values.codec.payload import Codec
 
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output

@@ -1,7 +1,5 @@
 """Time and random values for workflow code. Each is recorded once and repeated on every replay."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Protocol

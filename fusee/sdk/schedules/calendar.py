@@ -3,25 +3,20 @@
 Their stored forms are in `state`. All times are whole seconds since 1970.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import count, takewhile
-from typing import TYPE_CHECKING, Literal, get_args
+from typing import Literal, get_args
 
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US, duration_text, instant, instant_us, to_us
 from fusee.base.language import worded
 from fusee.base.limits import CRON_CHARS_MAX, SCHEDULE_TIMES_MAX
-from fusee.sdk.schedules.state import AtRule, CronRule, EveryRule
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from fusee.sdk.retry import Duration
-    from fusee.sdk.schedules.state import Rule
+from fusee.sdk.schedules.state import AtRule, CronRule, EveryRule, Rule
+lazy from fusee.sdk.retry import Duration
+lazy from fusee.sdk.schedules import cron
 
 Gap = Literal["shift", "skip"]
 Fold = Literal["first", "last", "both"]
@@ -78,8 +73,6 @@ class Cron(Calendar):
         gap: Gap | None = None,
         fold: Fold | None = None,
     ) -> None:
-        from fusee.sdk.schedules import cron  # Only a cron expression needs cronsim.
-
         for name, value in (("expression", expression), ("tz", "" if tz is None else tz)):
             if not isinstance(value, str):  # pyright: ignore[reportUnnecessaryIsInstance]
                 raise TypeError(f"{name}={value!r}: pass a str")
@@ -163,8 +156,6 @@ def check_rule(rule: Rule) -> Rule:
     """Return a rule if this machine can compute its times. Raises `ValueError`."""
     match rule:
         case CronRule():
-            from fusee.sdk.schedules import cron
-
             if len(rule.expression) > CRON_CHARS_MAX:
                 raise ValueError(f"a cron expression has at most {CRON_CHARS_MAX:,} characters")
             for name, value, allowed in (("gap", rule.gap, Gap), ("fold", rule.fold, Fold)):
@@ -188,8 +179,6 @@ def times_of(rule: Rule, after_s: int) -> Iterator[int]:
     """Yield the times of a rule that are later than `after_s`, in ascending order."""
     match rule:
         case CronRule():
-            from fusee.sdk.schedules import cron
-
             return cron.times_of(rule, after_s)
         case EveryRule():
             first_s = after_s + rule.period_s - (after_s - rule.offset_s) % rule.period_s
@@ -201,8 +190,6 @@ def times_of(rule: Rule, after_s: int) -> Iterator[int]:
 def covers(rule: Rule, at_s: int) -> bool:
     """Return whether a rule that is used for `skip` excludes a time."""
     if isinstance(rule, CronRule):
-        from fusee.sdk.schedules import cron
-
         wall = datetime.fromtimestamp(at_s, cron.zone_of(rule.tz))
         return cron.parse(rule.expression).matches(wall)
     return next(times_of(rule, at_s - 1), None) == at_s

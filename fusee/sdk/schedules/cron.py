@@ -4,22 +4,17 @@ cronsim parses the fields and finds the matching wall-clock times. This module g
 only, because its daylight-saving rules are fixed, and adds the syntax that it lacks.
 """
 
-from __future__ import annotations
-
 import calendar
 import heapq
 import re
+from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import lru_cache
-from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.sdk.schedules.state import CronRule
+lazy from fusee.sdk.schedules.state import CronRule
 
 _MACROS = {
     "@HOURLY": "0 * * * *",

@@ -1,8 +1,7 @@
 """The journaled operations of a schedule. It reaches other runs only through its outbox."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import msgspec
 
@@ -28,15 +27,10 @@ from fusee.sdk.schedules.messages import BadInput, NoWorkflow, UncheckedInput
 from fusee.sdk.workflow import name_bare_argument
 from fusee.values.failure.encode import decode_failure
 from fusee.values.failure.recorded import text_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.engine.program import OpResult
-    from fusee.sdk.activation import Activation
-    from fusee.sdk.op import Op
-    from fusee.sdk.schedules.state import Definition, State
-
+lazy from fusee.engine.program import OpResult
+lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.op import Op
+lazy from fusee.sdk.schedules.state import Definition, State
 
 ERROR_CHARS_MAX = 1_000
 STILL_OPEN = "open"

@@ -4,12 +4,10 @@ The answers depend on the time zone database and on cronsim. The workflow record
 replay never calls this module, and a later release may change it (SC-2).
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
+from collections.abc import Iterator
 from itertools import chain, groupby, islice, takewhile
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -22,12 +20,8 @@ from fusee.base.limits import (
     SKIPPED_TIMES_MAX,
 )
 from fusee.sdk.schedules.calendar import US_PER_S, check_rule, covers, times_of
-from fusee.sdk.schedules.state import CronRule
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from fusee.sdk.schedules.state import Timing
+from fusee.sdk.schedules.state import CronRule, Timing
+lazy from fusee.sdk.schedules import cron
 
 _DAY_S = 86_400
 _CATCHUP_US_MIN = 10 * US_PER_S
@@ -122,8 +116,6 @@ def zone_at(timing: Timing, at_s: int) -> tuple[str, int]:
     rules = [rule for rule in timing.rules if isinstance(rule, CronRule)]
     if all(rule.tz == "UTC" for rule in rules):
         return "UTC", 0
-    from fusee.sdk.schedules import cron  # A replay must not need cronsim.
-
     for rule in rules:
         if next(times_of(rule, at_s - 1), None) == at_s:
             return rule.tz, cron.offset_of(rule, at_s)

@@ -4,19 +4,15 @@ The schedule passes these facts in the run's memo, which is encrypted like other
 survives continue-as-new.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import Any, TypeVar, overload
 
 import msgspec
 
 from fusee.base.errors import PayloadTooLarge
 from fusee.record.schedules import SCHEDULE
 from fusee.values.codec.payload import codec_for
-
-if TYPE_CHECKING:
-    from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.run_state import RunState
 
 T = TypeVar("T")
 

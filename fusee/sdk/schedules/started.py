@@ -4,15 +4,11 @@ It outlives the runs themselves, so it must stay small. Evenly spaced times take
 many they are. Replays depend on this module, so its behaviour must not change (SC-3).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from math import gcd
 from operator import itemgetter
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from fusee.sdk.schedules.state import Span
+lazy from fusee.sdk.schedules.state import Span
 
 SPANS_MAX = 1_000
 

@@ -6,8 +6,6 @@ on it until the schedule has the rules of a later format level (SC-3). Times tha
 whole seconds since 1970.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -1,9 +1,6 @@
 """Describe the state of a schedule for clients. No decision of the workflow depends on this."""
 
-from __future__ import annotations
-
-from datetime import timedelta
-from typing import TYPE_CHECKING
+from datetime import datetime, timedelta
 
 from msgspec.structs import asdict
 
@@ -13,11 +10,7 @@ from fusee.sdk.schedules.calendar import US_PER_S, text_of
 from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
 from fusee.sdk.schedules.planner import upcoming
 from fusee.values.codec.exact import plain_payload
-
-if TYPE_CHECKING:
-    from datetime import datetime
-
-    from fusee.sdk.schedules.state import Definition, State
+lazy from fusee.sdk.schedules.state import Definition, State
 
 _WHEN_CHARS_MAX = 200
 _UPCOMING_TIMES = 10

@@ -4,18 +4,14 @@ Chunks need not be durable. One that a crash has torn no longer matches its hash
 missing.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Collection
+from typing import Protocol
+lazy from pathlib import Path
 
 from fusee.base.checksum import hash128
 from fusee.base.logging import logger
 from fusee.io.disk.range_flush import flush_range
 from fusee.io.host.pacer import PIECE_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-    from pathlib import Path
 
 LOGGER = logger("fusee")
 

@@ -10,10 +10,10 @@ followed by a read). The store keeps applying batches meanwhile, and its WAL gro
 ends.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable, Collection, Iterator
+from typing import Protocol
 from zlib import crc32
+lazy import sqlite3
 
 import msgspec
 
@@ -24,6 +24,7 @@ from fusee.engine.projection.fold import (
     DIGEST_BYTES,
     DIGEST_SPACE,
     Change,
+    RunKey,
     RunRow,
     StoreState,
     digest_of,
@@ -37,14 +38,8 @@ from fusee.store.items import all_groups, all_rows, write_items
 from fusee.store.rows import PAGE, journals_of, read_all_gone, read_runs, write_gone, write_runs
 from fusee.store.schema import SCHEMA_VERSION
 from fusee.store.validation import create_database, read_state, set_journal
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Callable, Collection, Iterator
-
-    from fusee.engine.projection.fold import RunKey
-    from fusee.store.database import Database
-    from fusee.store.location import DatabaseLocation
+lazy from fusee.store.database import Database
+lazy from fusee.store.location import DatabaseLocation
 
 CHUNK_BYTES = 1 * MIB
 _ROW_BYTES = 256

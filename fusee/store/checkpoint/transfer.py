@@ -8,14 +8,13 @@ Most checkpoints are never requested, so none is copied in advance. A replica th
 has passed is offered the later one that the requested mark produces.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import threading
 from collections import deque
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import count
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 from fusee.base.checksum import NO_HASH, hash128
 from fusee.base.copy_progress import CopyPhase, CopyProgress
@@ -25,13 +24,9 @@ from fusee.base.logging import logger
 from fusee.log.superblock import Checkpoint
 from fusee.store.checkpoint.export import StoreBuilder, content_id, read_chunks
 from fusee.store.failures import is_damage
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from fusee.store.database import Database
-    from fusee.store.location import DatabaseLocation
-    from fusee.store.stores import Stores
+lazy from fusee.store.database import Database
+lazy from fusee.store.location import DatabaseLocation
+lazy from fusee.store.stores import Stores
 
 T = TypeVar("T")
 LOGGER = logger("fusee")

@@ -4,20 +4,14 @@ Values are bound as parameters, many rows per statement. Passing floats as text 
 bit of some, and `Total = 0.1` would find nothing.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+lazy import sqlite3
 
 import msgspec
 
 from fusee.record.attributes import read_attributes
 from fusee.store.sqlite_version import ANY, STRICT_WITHOUT_ROWID
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Iterator, Sequence
-
-    from fusee.engine.projection.fold import Change, RunRow
+lazy from fusee.engine.projection.fold import Change, RunRow
 
 ATTRIBUTES = f"""
 CREATE TABLE attributes (

@@ -8,13 +8,11 @@ order, and failing that it scans all runs, newest first.
 Each answer comes from one snapshot of the store. Use an executor from one thread at a time.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -27,14 +25,26 @@ from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
-from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
-from fusee.engine.reports.page_types import PERIODS, StatusCounts
+from fusee.engine.reports.list_types import NO_CODE, HoldReasons, ListRequest, RunCount, RunPage
+from fusee.engine.reports.page_types import PERIODS, Overview, PeriodName, StatusCounts
 from fusee.engine.runs.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
 from fusee.record.attributes import DISMISSED as DISMISSED_KEY
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
-from fusee.search.expressions import All, Among, AnyOf, Compare, IsNull, Not, QueryField, narrowed
+from fusee.search.expressions import (
+    All,
+    Among,
+    AnyOf,
+    Compare,
+    Condition,
+    IsNull,
+    Not,
+    Order,
+    QueryField,
+    Search,
+    narrowed,
+)
 from fusee.search.group_times import in_group_time
 from fusee.search.parser import parse
 from fusee.search.resolve import ATTEMPT, DISMISSED, HAS_LATER_RUN, STATE, resolve
@@ -60,15 +70,7 @@ from fusee.store.search.sql import (
     where,
 )
 from fusee.store.sqlite_version import MATERIALIZED
-from fusee.store.summaries import LATER_RUN_EXISTS, read_summaries
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Sequence
-
-    from fusee.engine.reports.list_types import HoldReasons, ListRequest
-    from fusee.engine.reports.page_types import Overview, PeriodName
-    from fusee.search.expressions import Condition, Order, Search
-    from fusee.store.summaries import SummaryRow
+from fusee.store.summaries import LATER_RUN_EXISTS, SummaryRow, read_summaries
 
 RARE_RUNS = 1_000
 """A condition is selective below this many runs, which take milliseconds to fetch and sort."""

@@ -7,18 +7,15 @@ look up all of them, and reading the whole list would take quadratic time (FR-4)
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterator
+from typing import NamedTuple
+lazy import sqlite3
 
 import msgspec
 
 from fusee.store.rows import decoded
 from fusee.store.search.sql import HELD_RUNS, Sql
-
-if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Iterator
-
-    from fusee.engine.reports.list_types import HoldReasons
+lazy from fusee.engine.reports.list_types import HoldReasons
 
 GROWTH = 4
 """Each further window of one page has this many times the holds of the one before it."""

@@ -1,17 +1,10 @@
 """Count open runs by their holds from the rollups, for the status and the metrics (RU-3)."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
-from fusee.search.expressions import All, Compare, IsNull, Not, QueryField
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.search.expressions import Search
-    from fusee.store.search.overview import RollupReader
+from fusee.search.expressions import All, Compare, IsNull, Not, QueryField, Search
+lazy from fusee.store.search.overview import RollupReader
 
 _FIELDS = "workflow", "held"
 """The fields of the keys of `RollupReader.open_runs`."""

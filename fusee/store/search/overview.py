@@ -4,10 +4,9 @@ The rollups do not know which runs are held. Those are taken out of their stored
 that each count equals that of its query (RU-2).
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -18,6 +17,7 @@ from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reports.page_types import (
     DURATION_BOUNDS_US,
     Overview,
+    Period,
     ProblemGroup,
     StatusCounts,
     WorkflowActivity,
@@ -28,11 +28,6 @@ from fusee.search.resolve import STATE
 from fusee.store.rollups import DISMISSED_STATE, STARTED
 from fusee.store.rows import decoded
 from fusee.store.search.sql import COMPUTED, STATUSES, WHY_HELD, Sql
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
-    from fusee.engine.reports.page_types import Period
 
 PAGE_WORKFLOWS = 10
 GROUPS_MAX = 30

@@ -4,9 +4,8 @@
 fragments.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Literal, NamedTuple, cast
+from collections.abc import Callable, Iterable, Sequence
+from typing import Literal, NamedTuple, cast
 
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.list_types import NO_CODE
@@ -18,12 +17,15 @@ from fusee.search.expressions import (
     AnyOf,
     Between,
     Compare,
+    Condition,
     Contains,
     Instant,
     IsNull,
     Not,
     QueryField,
     StartsWith,
+    Test,
+    Value,
 )
 from fusee.search.resolve import (
     ATTEMPT,
@@ -41,11 +43,6 @@ from fusee.search.resolve import (
     kind_of,
 )
 from fusee.store.summaries import IMPLIED_STATE, LATER_RUN_EXISTS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from fusee.search.expressions import Condition, Test, Value
 
 
 class Sql(NamedTuple):

@@ -1,7 +1,5 @@
 """`Replayer`, which checks that new code can replay the journals that old code wrote."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import subprocess
@@ -24,6 +22,7 @@ from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow, Workflows
 from fusee.testing.replay.worker import Task, replay_directory, workflow_at
+lazy from fusee.offline.directory import check_directory
 
 _SHOWN_MAX = 20
 
@@ -139,8 +138,6 @@ class Replayer:
             KeyMissing: A run is encrypted with a key that was not given.
             RuntimeError: A replay subprocess failed. The message contains its error output.
         """
-        from fusee.offline.directory import check_directory
-
         path = Path(directory)
         check_directory(path)
         import_path = [os.path.abspath(p) for p in sys.path]
@@ -184,8 +181,6 @@ class Replayer:
             KeyMissing: A run is encrypted with a key that was not given.
             RunNotFound: The directory has no run of this ID.
         """
-        from fusee.offline.directory import check_directory
-
         path = Path(directory)
         check_directory(path)
         found = replay_directory(

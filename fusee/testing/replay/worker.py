@@ -3,13 +3,12 @@
 The directory is not changed.
 """
 
-from __future__ import annotations
-
 import importlib
 import pickle
 import sys
+from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -18,11 +17,7 @@ from fusee.offline.runs import OfflineDirectory
 from fusee.replay.runs import Replay, ReplayOptions, ReplayResult
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.sdk.interceptors import Interceptor
+lazy from fusee.sdk.interceptors import Interceptor
 
 
 class Task(msgspec.Struct, frozen=True):

@@ -4,13 +4,8 @@ A rule that is never reached is never tested, however many seeds pass. So the im
 have names, and a campaign fails if it misses one of them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping
 
 
 class Marks:

@@ -22,19 +22,13 @@ creates and renames.
     misread_after(reads, random)         a later read returns a neighbouring block, once
 """
 
-from __future__ import annotations
-
 import errno
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Iterable
+from typing import Protocol
+lazy from random import Random
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-from fusee.testing.world.disk import UNFINISHED, Landing, land_part, units_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from random import Random
-
-    from fusee.testing.world.disk import Disk, File
+from fusee.testing.world.disk import UNFINISHED, Disk, File, Landing, land_part, units_of
 
 _NEVER = -1
 

@@ -12,16 +12,12 @@ A crash by itself damages nothing: some units of an interrupted write land, and 
 their old content (`land_part`).
 """
 
-from __future__ import annotations
-
+from collections.abc import Container, Iterable
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy from random import Random
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterable
-    from random import Random
 
 UNFINISHED: Final = ".new"
 """The suffix of the temporary file that a crash inside `create` leaves. Listings hide it."""

@@ -17,10 +17,8 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Protocol
-
-if TYPE_CHECKING:
-    from random import Random
+from typing import Final, Protocol
+lazy from random import Random
 
 POINTS: Final = (
     "before-write",

@@ -7,15 +7,16 @@ As in asyncio, one iteration runs the callbacks that were ready when it began. I
 little virtual time, so that time advances even if code polls in a busy loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import deque
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from contextvars import Context
 from functools import partial
-from types import FunctionType
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from types import AsyncGeneratorType, FunctionType
+from typing import Any, NoReturn, TypeVar
+lazy from concurrent.futures import Executor
 
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.tasks import WorkflowTask
@@ -23,15 +24,8 @@ from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.sdk.current import CURRENT
 from fusee.testing.guard import not_simulated
 from fusee.testing.world.threads import off_loop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
-    from concurrent.futures import Executor
-    from contextvars import Context
-    from types import AsyncGeneratorType
-
-    from fusee.loop.handles import CallbackHandle
-    from fusee.testing.world.scheduler import Event, Scheduler, Timetable
+lazy from fusee.loop.handles import CallbackHandle
+lazy from fusee.testing.world.scheduler import Event, Scheduler, Timetable
 
 T = TypeVar("T")
 

@@ -1,7 +1,5 @@
 """The outcome of one seed, which a simulation level returns to the campaign runner."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 

@@ -5,24 +5,18 @@ the function runs in the simulator's own thread, as one event and without a runn
 therefore stays reproducible, and the function uses the database connection of the test.
 """
 
-from __future__ import annotations
-
-from concurrent.futures import ProcessPoolExecutor
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Executor, ProcessPoolExecutor
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
+lazy import asyncio
 
 from fusee.sdk.current import CURRENT
 from fusee.testing.guard import not_simulated
 from fusee.testing.world.host_loop import ITERATION_US, HostLoop
 from fusee.testing.world.threads import off_loop
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable, Coroutine
-    from concurrent.futures import Executor
-
-    from fusee.loop.handles import CallbackHandle
-    from fusee.testing.world.scheduler import Scheduler
+lazy from fusee.loop.handles import CallbackHandle
+lazy from fusee.testing.world.scheduler import Scheduler
 
 T = TypeVar("T")
 

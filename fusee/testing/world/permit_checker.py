@@ -6,18 +6,13 @@
 A function counts until the executor has seen it end, so a thread that outlives its timeout counts.
 """
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from fusee.engine.steps.step_task import StepTask
-    from fusee.executor.attempt import Attempt
-    from fusee.executor.runner import StepRunner
-    from fusee.record.kinds import LimitRule
+lazy from fusee.engine.steps.step_task import StepTask
+lazy from fusee.executor.attempt import Attempt
+lazy from fusee.executor.runner import StepRunner
+lazy from fusee.record.kinds import LimitRule
 
 Bucket = tuple[str, str | None]
 """The name of a limit, and a key."""

@@ -8,12 +8,11 @@ Code that still runs while a crashed process is torn down has no effect: its dev
 calls are dropped, and its replies are not delivered.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections import Counter
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.base.logging import detach
@@ -33,18 +32,13 @@ from fusee.testing.world.permit_checker import PermitChecker
 from fusee.testing.world.process_device import ProcessDevice
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.submitter import SimSubmitter
-from fusee.testing.world.threads import NoPeriodicCheck, SimBackgroundJob
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.base.clock import Clock
-    from fusee.io.host.wakeup import Wake
-    from fusee.sdk.registry import Registry
-    from fusee.testing.world.host_loop import HostLoop
-    from fusee.testing.world.scheduler import Timetable
-    from fusee.testing.world.threads import SimThreads
-    from fusee.testing.world.world import World
+from fusee.testing.world.threads import NoPeriodicCheck, SimBackgroundJob, SimThreads
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.sdk.registry import Registry
+lazy from fusee.testing.world.host_loop import HostLoop
+lazy from fusee.testing.world.scheduler import Timetable
+lazy from fusee.testing.world.world import World
 
 T = TypeVar("T")
 Answer = tuple[Any, BaseException | None]

@@ -3,17 +3,11 @@
 The world's watcher is notified of each write at the moment it becomes durable.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from fusee.testing.world.device import InFlight, SimDevice
 from fusee.testing.world.disk import units_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fusee.testing.world.process import Process
+lazy from fusee.testing.world.process import Process
 
 SLOW_SHARE = 0.01
 SLOW_TIMES = 30

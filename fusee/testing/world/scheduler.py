@@ -5,16 +5,12 @@ a millisecond. Events with the same time run in the order in which they were sch
 shuffle them instead, because a real machine does not guarantee that order.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy from random import Random
 
 import msgspec
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from random import Random
 
 START_US = 1_750_000_000_000_000
 """The start of every simulation: 15 June 2025, in microseconds since 1970."""

@@ -5,8 +5,6 @@ would change every seed. So generators are not shared, and none is derived from 
 differs between processes.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from random import Random
 

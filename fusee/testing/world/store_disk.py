@@ -5,21 +5,15 @@ The caller of `crash` chooses which. `tests/store/test_kills.py` checks that SQL
 guarantee on a real disk, and `sim/files` checks it on a failing disk.
 """
 
-from __future__ import annotations
-
 import sqlite3
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Any
 
 from fusee.base.checksum import hash128
 from fusee.store.location import Connection
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import FREE_BYTES
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
-    from fusee.store.checkpoint.chunks import Chunks
+lazy from fusee.store.checkpoint.chunks import Chunks
 
 IMAGES_MAX = 16
 Image = Connection

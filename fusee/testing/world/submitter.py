@@ -4,20 +4,14 @@ The choice between an inline write and the thread, and the inline write itself, 
 code. A write for the thread lands, fails or is interrupted at one instant of virtual time.
 """
 
-from __future__ import annotations
+from collections.abc import Callable
+from typing import Any, Protocol
 
-from typing import TYPE_CHECKING, Any, Protocol
-
-from fusee.io.disk.submitter import DeviceSubmitter
+from fusee.io.disk.submitter import DeviceSubmitter, OnDone
 from fusee.log.device import Device
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.base.clock import Clock
-    from fusee.io.disk.submitter import OnDone
-    from fusee.io.host.wakeup import Wake
-    from fusee.testing.world.scheduler import Event, Timetable
+lazy from fusee.base.clock import Clock
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.testing.world.scheduler import Event, Timetable
 
 
 class SplitDevice(Device, Protocol):

@@ -5,19 +5,14 @@ loop does. Here a job runs atomically, at a time that the seed chooses. This cov
 that the loop can observe, but not thread switches inside a job.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from contextvars import Context
+from typing import Any
 
 from fusee.loop.current_loop import RunningLoop
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from contextvars import Context
-
-    from fusee.io.host.thread_pool import OnResult
-    from fusee.io.host.wakeup import Wake
-    from fusee.testing.world.scheduler import Event, Timetable
+lazy from fusee.io.host.thread_pool import OnResult
+lazy from fusee.io.host.wakeup import Wake
+lazy from fusee.testing.world.scheduler import Event, Timetable
 
 
 def off_loop(function: Callable[[], Any]) -> Any:

@@ -4,8 +4,6 @@ Two executions of a seed are compared by the hash, so every event goes into it. 
 events are kept, and they are formatted on demand.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 from zlib import crc32

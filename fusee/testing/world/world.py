@@ -9,14 +9,13 @@ The scenario and its clients run *outside* the machine, on a loop that survives 
 Everything runs in one thread, in an order that depends only on the seed.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
+lazy import asyncio
 
 from fusee.base.diagnostics.entry import Action
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -28,20 +27,14 @@ from fusee.testing.world.disk import Disk
 from fusee.testing.world.fault_plan import FaultPlan, NoFaults
 from fusee.testing.world.outcome import Endless, Stuck
 from fusee.testing.world.outside_loop import OutsideLoop
-from fusee.testing.world.process import Process
+from fusee.testing.world.process import Answer, Process
 from fusee.testing.world.scheduler import START_US, Scheduler
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.store_disk import StoreDisks
 from fusee.testing.world.trace import Trace, moment
-
-if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Awaitable, Callable, Coroutine, Generator
-
-    from fusee.embed.engine import Engine
-    from fusee.sdk.registry import Registry
-    from fusee.sdk.step import StepSpec
-    from fusee.testing.world.process import Answer
+lazy from fusee.embed.engine import Engine
+lazy from fusee.sdk.registry import Registry
+lazy from fusee.sdk.step import StepSpec
 
 T = TypeVar("T")
 

@@ -6,9 +6,8 @@ The body is a recorded failure. Only a step's arguments may have this tag: a ste
 exception should raise it, and other senders must not choose a class to instantiate.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, get_args
+from collections.abc import Callable
+from typing import Any, get_args
 
 import msgspec
 
@@ -18,9 +17,6 @@ from fusee.values.codec.scalars import write
 from fusee.values.codec.tags import error_plan
 from fusee.values.failure.decode import decode_failure
 from fusee.values.failure.encode import encode_caught
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 ERROR_MARK = b'{"$fusee":["error",'
 """Every payload that holds an exception contains these bytes."""

@@ -8,13 +8,11 @@ Elsewhere, and so in all inputs of other languages, such a key must have an empt
 usual default of a new field in every language.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from inspect import Parameter
 from itertools import chain, repeat
 from types import UnionType
-from typing import TYPE_CHECKING, Any, Union, get_args, get_origin
+from typing import Any, Union, get_args, get_origin
 
 import msgspec
 
@@ -24,9 +22,7 @@ from fusee.values.codec.exact import plain_tree
 from fusee.values.codec.plan import class_of
 from fusee.values.codec.scalars import write
 from fusee.values.codec.schema import plan_of
-
-if TYPE_CHECKING:
-    from fusee.values.codec.signature import CallSignature
+lazy from fusee.values.codec.signature import CallSignature
 
 
 def differ_only_in_defaults(

@@ -5,15 +5,12 @@ what has only one explanation, and describes what may be read wrongly. It is slo
 a replay or after a stored value has failed to decode.
 """
 
-from __future__ import annotations
-
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from operator import eq
 from types import UnionType
 from typing import (
-    TYPE_CHECKING,
     Any,
     Literal,
     NamedTuple,
@@ -33,9 +30,6 @@ from fusee.values.codec.plan import PlanError, class_of
 from fusee.values.codec.scalars import write
 from fusee.values.codec.schema import plan_of
 from fusee.values.codec.tags import ANY
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container
 
 _UNFIT: Any = object()
 _Members = dict[str, Any]

@@ -4,12 +4,10 @@ The common case runs no Python code per item: one comparison of the set of item 
 covers them all. A container whose items need no conversion is passed to msgspec without a copy.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from operator import is_
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -37,9 +35,6 @@ from fusee.values.codec.scalars import (
     kind_of,
     write,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
 
 ARRAY: frozenset[str] = frozenset(("array",))
 OBJECT: frozenset[str] = frozenset(("object",))

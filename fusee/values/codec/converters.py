@@ -4,16 +4,12 @@ Users add their own with `fusee.register_type`. A few classes of common librarie
 ones. Those classes are recognised by name, so that Fusee does not import the libraries.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.run_rules import WRITER
 from fusee.values.codec.plan import Plan, PlanError, class_name, class_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 SAFE_STRINGS = ("django.utils.safestring:SafeString", "markupsafe:Markup")
 """Text that templates do not escape. As a plain `str` it would render differently."""

@@ -4,8 +4,6 @@ Callers often repeat a call across a deploy, which may have added a field. In ev
 default of a new field is usually empty.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Any
 

@@ -4,20 +4,15 @@ A function's effects have happened when its result is stored, so Fusee converts 
 calculation has given it: the `Decimal` of a sum under `int`, or a database row under `dict`.
 """
 
-from __future__ import annotations
-
 import math
-from collections.abc import Mapping, MappingView, Sequence, Set
+from collections.abc import Iterator, Mapping, MappingView, Sequence, Set
 from contextvars import ContextVar
 from datetime import date, time
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 is_converting: ContextVar[bool] = ContextVar("fusee.is_converting", default=False)
 """Set during the second try at a result, after the first has refused it."""

@@ -7,18 +7,14 @@ holds the details. A reader that has no use for them reads the plain form, and s
 Only values that need details get the tag, and only from format level 3 on.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Callable
+from typing import Any, cast
 
 import msgspec
 
 from fusee.base.run_rules import FIRST_LEVELS, WRITER, RunRules, call_at_level
 from fusee.record.encryption.turns import Unreadable
 from fusee.values.codec.plan import PlanError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 KEY = "$fusee"
 MARK = b'"$fusee"'

@@ -4,23 +4,19 @@ A class may compute such an attribute from the clock or the environment, so the 
 whenever it can. One that cannot be stored is accepted only if `is_recreated` says so.
 """
 
-from __future__ import annotations
-
 import gc
 import io
 from collections import deque
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import cached_property
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.values.codec.exact import without_whole_marks
 from fusee.values.codec.losses import is_resource_class
 from fusee.values.codec.plan import SCALARS, Plan, class_of
 from fusee.values.codec.scalars import write
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
 
 _RESOURCE_DEPTH = 2
 """How many levels of objects inside a resource are compared."""

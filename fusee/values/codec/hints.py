@@ -7,8 +7,6 @@ that the subclass or the alias gives to that class.
 Pydantic and attrs are never imported here. Their classes are recognised by their attributes.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import sys

@@ -5,8 +5,6 @@ in its place. A sender cannot know a run's language from its ID or a completion 
 process that has the code removes the tag before it records the value.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final, cast
 

@@ -4,12 +4,11 @@ The schema follows the plan, not the annotation, so it covers every type that ca
 registered classes and mixtures of libraries. It leaves out the constraints of `msgspec.Meta`.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
 
 import msgspec
@@ -19,17 +18,12 @@ from fusee.values.codec.converters import Converter
 from fusee.values.codec.exact import plain_payload
 from fusee.values.codec.model_schemas import schemas_of
 from fusee.values.codec.objects import ExtraItemsPlan, ObjectPlan, StructPlan
-from fusee.values.codec.plan import class_of
+from fusee.values.codec.plan import Plan, class_of
 from fusee.values.codec.pydantic_models import AdapterPlan, ModelPlan
 from fusee.values.codec.scalars import Choice, EnumScalar, Scalar, TextForm, write
 from fusee.values.codec.schema_definitions import Definitions, Schema
 from fusee.values.codec.sentinels import SentinelPlan
 from fusee.values.codec.subclasses import SubclassPlan
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.values.codec.plan import Plan
 
 RESULT_SUFFIX = "Output"
 _SCALARS: dict[type, Schema] = {

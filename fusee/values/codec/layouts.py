@@ -9,18 +9,14 @@ writer adds the names as details, and the reader follows those:
 The classes of the standard library and of Fusee keep their layouts, so they get no such details.
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Collection, Iterable, Sequence
 from enum import Enum, Flag
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from fusee.base.run_rules import WRITER
 from fusee.values.codec.exact import KEY, MEMBER, NAMES, split_details, with_details
 from fusee.values.codec.plan import PlanError, class_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
 
 _STABLE_PACKAGES: Final = sys.stdlib_module_names | {"fusee"}
 

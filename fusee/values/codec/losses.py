@@ -4,18 +4,15 @@ Only the application's classes count. A library's subclass, such as `defaultdict
 stands for its base, and its other attributes are bookkeeping. No text has a part of the value.
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from types import FunctionType, MemberDescriptorType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from fusee.values.codec.plan import class_of
 from fusee.values.codec.varying_defaults import diagnose
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+lazy from fusee.values.failure.libraries import is_library_class
 
 _CLASSES_MAX = 1024
 _NO_BEHAVIOUR = frozenset(
@@ -39,8 +36,6 @@ def is_resource_class(cls: type) -> bool:
 
 def is_of_application(cls: type) -> bool:
     """Return whether the application defines a class."""
-    from fusee.values.failure.libraries import is_library_class  # A late import (LI-1).
-
     package = cls.__module__.partition(".")[0]
     return package not in ("builtins", "fusee") and not is_library_class(cls)
 

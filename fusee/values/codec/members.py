@@ -1,17 +1,13 @@
 """Read the members of a JSON object without decoding their values."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from fusee.base.limits import KIB
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 EDGE_BYTES: Final = 2 * KIB
 read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode

@@ -10,21 +10,17 @@ Pydantic reads numbers and positions by today's classes. The patch then corrects
 What a patch cannot correct raises `PlanError`, so that no run goes on with another value.
 """
 
-from __future__ import annotations
-
 import dataclasses
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Literal, get_args, get_origin
+from typing import Any, Literal, get_args, get_origin
 
 from fusee.base.run_rules import WRITER
 from fusee.values.codec import hints
 from fusee.values.codec.exact import MEMBER, MEMBERS, NAMES
 from fusee.values.codec.layouts import has_moved, member_name, member_named, names_of
 from fusee.values.codec.plan import PlanError, class_of, frozen
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
 
 _Patch = dict[str, Any]
 _Listed = list[tuple[int | None, str]]

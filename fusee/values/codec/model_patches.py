@@ -20,16 +20,15 @@ A patch is a JSON object. Each key is optional:
 `model_layouts` lists the further keys for enums and named tuples.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections import deque
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import datetime, time
 from decimal import Decimal
 from enum import Enum
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -54,9 +53,6 @@ from fusee.values.codec.plan import SCALARS, Plan, PlanError, class_of, describe
 from fusee.values.codec.scalars import SCALAR_PLANS, write
 from fusee.values.codec.tags import ANY, EXACT_ANY, KEY
 from fusee.values.codec.zones import zone_details
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 Patch = dict[str, Any]
 _MISSING: Any = object()

@@ -8,18 +8,14 @@ fields, and it falls back to field names if the model cannot read its own aliase
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 from fusee.values.codec.containers import OBJECT
-from fusee.values.codec.pydantic_models import ModelPlan
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from fusee.values.codec.pydantic_models import AdapterPlan
-    from fusee.values.codec.schema_definitions import Schema
+from fusee.values.codec.pydantic_models import AdapterPlan, ModelPlan
+lazy from fusee.values.codec.schema_definitions import Schema
 
 Node = dict[str, Any]
 """A part of a core schema."""

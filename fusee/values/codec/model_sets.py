@@ -4,21 +4,17 @@ Aliases and serializers hide which arrays of a dump were sets. So pydantic dumps
 value, whose sets iterate in the order of their members' JSON.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import deque
+from collections.abc import Iterator
 from functools import cache
 from importlib import import_module
 from operator import is_
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.values.codec import hints
 from fusee.values.codec.plan import SCALARS, class_of
 from fusee.values.codec.scalars import write
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 class _SortedSet(set[Any]):

@@ -9,8 +9,7 @@ The tables below list what is known to be harmless, so a schema with anything th
 adds takes the general path.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag
@@ -18,7 +17,7 @@ from functools import cache
 from importlib import import_module
 from inspect import getattr_static, isdatadescriptor
 from itertools import combinations
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -36,9 +35,6 @@ from fusee.values.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, requi
 from fusee.values.codec.tags import ANY
 from fusee.values.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
 from fusee.values.codec.zones import zone_details, zone_info_class
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 _Node = dict[str, Any]
 Tags = dict[str, frozenset[str]]

@@ -13,22 +13,18 @@ that begins with its kind, and the empty tuple stands for a type that the module
     OBJECT, a class, a list of `field`, `model_state` or None
 """
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Callable, Collection, Iterable
 from decimal import Decimal
 from importlib import import_module
 from inspect import getattr_static, ismemberdescriptor
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.values.codec.exact import may_have_tag
 from fusee.values.codec.scalars import write
 from fusee.values.codec.validators import MODEL_STATE
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable
-
-    _Take = Callable[["Node", Callable[[Any], bytes], Any, bool], tuple[bytes, Any] | None]
+type _Take = Callable[["Node", Callable[[Any], bytes], Any, bool], tuple[bytes, Any] | None]
 
 Node = tuple[Any, ...]
 MODULE = "fusee.values.codec._native"

@@ -13,12 +13,11 @@ the writer marks an instance whose record holds all of its state, and the reader
 the hook (PV-6).
 """
 
-from __future__ import annotations
-
 import copy
+from collections.abc import Callable, Set
 from contextvars import ContextVar
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -40,11 +39,7 @@ from fusee.values.codec.plan import (
 from fusee.values.codec.scalars import Choice, as_array, as_object, write
 from fusee.values.codec.tags import ANY, EXACT_ANY
 from fusee.values.codec.varying_defaults import diagnose
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Set
-
-    from fusee.values.codec.hints import ClassField
+lazy from fusee.values.codec.hints import ClassField
 
 _SEEN_MAX = 64
 _UNSET: Any = msgspec.NODEFAULT

@@ -5,12 +5,11 @@ would the garbage collector, which visits each list again and again. It soon sto
 of scalars, so JSON that is only checked and written again is parsed into tuples.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import lru_cache, reduce
 from gc import get_referents
 from types import GenericAlias, NoneType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -20,11 +19,7 @@ from fusee.values.codec.exact import may_have_tag
 from fusee.values.codec.scalars import SCALAR_PLANS, write
 from fusee.values.codec.source import NotSimple, require
 from fusee.values.codec.tags import ANY
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.values.codec.plan import Plan
+lazy from fusee.values.codec.plan import Plan
 
 WIDE_BYTES_MIN: Final = 64 * KIB
 """Smaller JSON is not worth building a decoder."""

@@ -8,11 +8,10 @@ decoding. docs/internals/payloads.md lists the rules for every type.
 The `where` argument names the value in errors, for example "result of step 'fetch'".
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, lru_cache, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -42,15 +41,11 @@ from fusee.values.codec.scalars import SCALAR_PLANS, Choice, EnumScalar, may_hav
 from fusee.values.codec.snapshots import Snapshotter
 from fusee.values.codec.tags import ANY
 from fusee.values.failure.recorded import repr_of, text_of
+lazy from fusee.values.codec.changed_types import Adaptation
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.values.codec.changed_types import Adaptation
-
-    _Snapshot = Callable[[Any], tuple[bytes, Any] | None]
-    _Lower = Callable[[Any], Any]
-    _Read = Callable[[bytes | memoryview], Any]
+type _Snapshot = Callable[[Any], tuple[bytes, Any] | None]
+type _Lower = Callable[[Any], Any]
+type _Read = Callable[[bytes | memoryview], Any]
 
 _OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
@@ -155,8 +150,6 @@ class Codec:
         return value
 
     def _compare(self, data: bytes | memoryview) -> Adaptation | None:
-        from fusee.values.codec.changed_types import Adaptation  # A late import (LI-1).
-
         try:
             return Adaptation(self.annotation, data)
         except Exception:  # The payload is damaged or too deep, or a class cannot be inspected.

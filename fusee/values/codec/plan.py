@@ -10,8 +10,6 @@ msgspec fails.
 so a scalar costs one type test, and a list of scalars one set comparison.
 """
 
-from __future__ import annotations
-
 import io
 import types
 from collections.abc import Awaitable

@@ -7,10 +7,9 @@ read the value. Below that level it refuses the differences that `==` finds. For
 `model_snapshots` finds the same patch without reading the value back.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum
@@ -18,7 +17,7 @@ from functools import cached_property
 from importlib import import_module
 from itertools import product
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
+from typing import Any, Literal, cast, get_args, get_origin
 
 import msgspec
 
@@ -55,11 +54,7 @@ from fusee.values.codec.validators import (
     build_variant,
     nodes_of,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from fusee.values.codec.model_snapshots import SimpleSchema
+lazy from fusee.values.codec.model_snapshots import SimpleSchema, analyse
 
 _write_fields = msgspec.json.Encoder(enc_hook=attrgetter("__dict__")).encode
 """Return the JSON of a simple value whose schema `is_direct`. It is twice as fast as a dump."""
@@ -114,8 +109,6 @@ class PydanticPlan(Plan):
     @cached_property
     def simple(self) -> SimpleSchema | None:
         """What is known about the schema if it is simple. It is analysed on first use."""
-        from fusee.values.codec.model_snapshots import analyse  # A late import (LI-1).
-
         return analyse(self._core()[2], by_alias=self.by_alias)
 
     def schema_nodes(self) -> list[dict[str, Any]]:

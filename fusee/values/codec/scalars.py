@@ -5,9 +5,8 @@ The annotation decides the type that is read back. An IntEnum in an `int`, or a 
 anything is written.
 """
 
-from __future__ import annotations
-
 import math
+from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -20,7 +19,7 @@ from ipaddress import (
     IPv6Network,
 )
 from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from uuid import UUID
 
 import msgspec
@@ -41,9 +40,6 @@ from fusee.values.codec.plan import (
     describe,
 )
 from fusee.values.codec.zones import restore_zone, zone_details
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 INT: frozenset[str] = frozenset(("int",))
 NULL: frozenset[str] = frozenset(("null",))

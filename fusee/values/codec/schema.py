@@ -6,8 +6,6 @@ fields. An ambiguous union is refused here, because a later call would fail or, 
 wrong class.
 """
 
-from __future__ import annotations
-
 import collections
 import collections.abc as cabc
 import copy

@@ -5,16 +5,12 @@ each model that contains it, and so does each worker of a server. Two drafts bec
 if their classes have the same name, and they describe the same JSON.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, count
-from typing import TYPE_CHECKING, Any, cast
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+from typing import Any, cast
 
 Schema = dict[str, Any]
 DEFINITIONS = "#/$defs/"

@@ -5,8 +5,6 @@
 A reader without an annotation takes only a sentinel of a module that is already imported.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from fusee.base.format_levels import level_needed

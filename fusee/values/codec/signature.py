@@ -12,8 +12,6 @@ the arguments that were passed, and a keyword stays a keyword. It may therefore 
 any type, as long as no argument is passed for them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import functools
@@ -23,10 +21,11 @@ import types
 import typing
 from annotationlib import Format
 from collections import abc
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from inspect import Parameter
 from itertools import count
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 import msgspec
 
@@ -50,9 +49,6 @@ from fusee.values.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch
 from fusee.values.codec.scalars import write
 from fusee.values.codec.snapshots import Snapshotter
 from fusee.values.codec.tags import ANY
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 UNVALIDATED_RELEASE = "0.3.0"
 """The release that stored a workflow's simple arguments without running the validators of attrs."""

@@ -9,13 +9,11 @@ which names the fault if there is one, and then the reader. If the native module
 each value first, and the generated function decides whatever it declines (PV-8).
 """
 
-from __future__ import annotations
-
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from datetime import UTC, date, datetime
 from inspect import getattr_static, isdatadescriptor, ismemberdescriptor
 from itertools import combinations
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -25,7 +23,7 @@ from fusee.values.codec import native
 from fusee.values.codec.containers import DictPlan, ListPlan, TuplePlan, UnionPlan
 from fusee.values.codec.exact import KEY, may_have_tag
 from fusee.values.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
-from fusee.values.codec.plan import class_of, reachable
+from fusee.values.codec.plan import Plan, class_of, reachable
 from fusee.values.codec.pydantic_models import ModelPlan
 from fusee.values.codec.scalars import (
     Choice,
@@ -38,14 +36,10 @@ from fusee.values.codec.scalars import (
 )
 from fusee.values.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, give_up, require, unless
 from fusee.values.codec.tags import AnyPlan
+lazy from fusee.values.codec.model_snapshots import have_distinct_tags
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.values.codec.plan import Plan
-
-    _Take = Callable[[Any], tuple[Any, Any]]
-    """Returns the lowered value and the copy. Raises if the value is not simple."""
+type _Take = Callable[[Any], tuple[Any, Any]]
+"""Returns the lowered value and the copy. Raises if the value is not simple."""
 
 
 class _Built(NamedTuple):
@@ -143,8 +137,6 @@ def _dict_of_models(plan: DictPlan) -> _Built:
 
 
 def _union_of_models(plan: UnionPlan) -> _Built:
-    from fusee.values.codec.model_snapshots import have_distinct_tags  # A late import (LI-1).
-
     by_class: dict[type, _Built] = {}
     for member in plan.members:
         if isinstance(member, ModelPlan):

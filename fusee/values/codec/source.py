@@ -6,12 +6,8 @@ generates `__init__`. An expression reads the variable `item`. A function takes 
 generated names.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Final, NoReturn
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
+from typing import Any, Final, NoReturn
 
 _DEPTH_MAX: Final = 48
 """A deeper value is not simple. The general path finds cycles, and the limits of JSON parsers."""

@@ -4,16 +4,12 @@ The variable stands for any subclass of its bound, so the payload names the subc
 accepts only a subclass of the bound, from a module that its process has already imported.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from fusee.values.codec.exact import split_details, with_details
 from fusee.values.codec.plan import Plan, PlanError, class_name, class_of
 from fusee.values.main_module import find_exactly, find_recorded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 class SubclassPlan(Plan):

@@ -10,15 +10,14 @@ A class is written by name, and is read only if it is registered: the annotation
 mention it, or `register_type` was called for it. Stored bytes cannot select any other class.
 """
 
-from __future__ import annotations
-
 import math
+from collections.abc import Callable
 from contextvars import ContextVar
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from operator import is_
 from pathlib import Path, PurePosixPath, PureWindowsPath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
 
 from fusee.base.run_rules import WRITER
@@ -26,7 +25,7 @@ from fusee.values.codec import sentinels
 from fusee.values.codec.containers import lift_keys, plain_dict, with_keys
 from fusee.values.codec.converters import SAFE_STRINGS
 from fusee.values.codec.equivalents import containers_for, is_converting
-from fusee.values.codec.exact import FROZEN, KEY, SENTINEL, split_details, with_details
+from fusee.values.codec.exact import FROZEN, KEY, SENTINEL, Details, split_details, with_details
 from fusee.values.codec.losses import report_untyped_subclass
 from fusee.values.codec.plan import (
     SCALARS,
@@ -47,11 +46,6 @@ from fusee.values.codec.scalars import (
     write,
 )
 from fusee.values.main_module import find_recorded
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.values.codec.exact import Details
 
 __all__ = ["ALL_KINDS", "ANY", "EXACT_ANY", "KEY", "AnyPlan", "error_plan", "register_class"]
 

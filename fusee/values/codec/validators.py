@@ -5,8 +5,6 @@ a value that they accepted yesterday, such as a `FutureDatetime`. So stored valu
 variant without them. The edits are heuristics: the writer checks them by reading each value back.
 """
 
-from __future__ import annotations
-
 from functools import cache, partial
 from importlib import import_module
 from typing import Any, cast

@@ -4,21 +4,17 @@ Each replay then gives the code another value. The value is still read, because 
 use that field.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import date
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, get_origin
+from typing import Any, get_origin
 
 import msgspec
 
 from fusee.values.codec import hints
 from fusee.values.codec.exact import KEY, split_details
 from fusee.values.codec.plan import SCALARS, class_name, class_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 _CONSTANT = (None, msgspec.NODEFAULT, list, dict, set, frozenset, tuple, str, bytes, int, float)
 listeners: list[Callable[[str, str], None]] = []

@@ -1,18 +1,12 @@
 """The details of a datetime that RFC 3339 text does not hold: its zone, and its `fold`."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone, tzinfo
 from functools import cache
-from typing import TYPE_CHECKING
+lazy from zoneinfo import ZoneInfo
 
 from fusee.base.run_rules import WRITER
 from fusee.values.codec.plan import PlanError, describe
-
-if TYPE_CHECKING:
-    from zoneinfo import ZoneInfo
-
-    from fusee.values.codec.exact import Details
+lazy from fusee.values.codec.exact import Details
 
 _MINUTE = timedelta(minutes=1)
 _MICROSECOND = timedelta(microseconds=1)

@@ -1,16 +1,12 @@
 """Read the type and the text of a recorded failure. No exception is rebuilt."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
 import msgspec
 
 from fusee.base.errors import DecodeError, RetriesExhausted, StepFailed
 from fusee.values.failure.recorded import ExceptionRecord, name_of_class
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 TEXT_CHARS_MAX = 300
 _RETRIES_EXHAUSTED = name_of_class(RetriesExhausted)

@@ -4,8 +4,6 @@ Credentials are recognised by the name of a header, attribute or query parameter
 place in a URL. The rules are listed for users in docs/reference/errors.md.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Any, cast

@@ -13,12 +13,11 @@ A failure is read by the rules of the version that recorded it. Do not improve w
 gives: a recorded run must take the branches that it took before.
 """
 
-from __future__ import annotations
-
 from collections import deque
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -50,9 +49,6 @@ from fusee.values.failure.recorded import (
 from fusee.values.failure.runtime_classes import TEXT_ATTRIBUTE, stand_in_for
 from fusee.values.failure.values import ValueReader
 from fusee.values.main_module import exact_names, find_exactly, find_recorded
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 _read = msgspec.json.Decoder(ExceptionRecord).decode
 

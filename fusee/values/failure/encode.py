@@ -5,10 +5,9 @@ cannot be stored is replaced by a snapshot, and a long text is cut with a note.
 `fusee.values.failure.decode` reads the bytes back.
 """
 
-from __future__ import annotations
-
 import traceback
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Iterable
+from typing import Any, cast
 
 import msgspec
 
@@ -48,9 +47,6 @@ from fusee.values.failure.recorded import (
 )
 from fusee.values.failure.runtime_classes import TEXT_ATTRIBUTE, is_made_at_run_time, recorded_bases
 from fusee.values.failure.values import ValueWriter
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 __all__ = ["decode_failure", "encode_failure", "is_error", "raise_site"]
 

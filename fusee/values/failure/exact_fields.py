@@ -6,18 +6,14 @@ mask changes them, an attribute therefore has a second copy, which no report sho
 loses only the credentials that are masked in the error's message.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
 from fusee.values.failure.credentials import Redactor
 from fusee.values.failure.recorded import STACK_MARK, TRACEBACK_MARK
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
 
 FIELDS_ATTRIBUTE = "_fusee_fields"
 DATA_MARK = "Data: "

@@ -4,14 +4,12 @@ No library is imported here: a class is recognised by its name. Only the propert
 evaluated, because any other one may read from a socket or a database.
 """
 
-from __future__ import annotations
-
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import islice
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -20,9 +18,6 @@ from fusee.values.failure.credentials import MASK, is_credential, is_credential_
 from fusee.values.failure.recorded import find_object, name_of_class, stored_attributes, text_of
 from fusee.values.failure.snapshot import SnapshotContents
 from fusee.values.main_module import workflow_modules
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 _ITEMS_MAX = 50_000
 """More items than fit into one recorded value, so a mapping is never shortened unnoticed."""

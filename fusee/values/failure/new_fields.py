@@ -1,19 +1,16 @@
 """The defaults of the fields that a class has gained since a failure was recorded."""
 
-from __future__ import annotations
-
 import dataclasses
 import sys
+from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.values.codec import hints, varying_defaults
 from fusee.values.codec.plan import class_of
 from fusee.values.failure.recorded import slots_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterator
+lazy from fusee.values.codec.changed_types import dropped_fields
 
 
 def new_defaults(cls: type, recorded: Container[str]) -> dict[str, Any]:
@@ -32,8 +29,6 @@ def warn_of_rename(cls: Any, recorded: tuple[str, ...]) -> None:
     new = [name for name in names if name not in recorded]
     old = [name for name in recorded if name not in names and not name.startswith("_")]
     if new and old:
-        from fusee.values.codec.changed_types import dropped_fields  # A late import (LI-1).
-
         old = [name for name in old if name not in dropped_fields(cls)]
     if new and old and _sets_fields(cls):
         varying_defaults.diagnose(

@@ -1,7 +1,5 @@
 """The names under which journals have an error class that has since moved."""
 
-from __future__ import annotations
-
 _classes: dict[str, type[Exception]] = {}
 """By old name, with a dot in place of the colon."""
 

@@ -5,12 +5,11 @@ exceptions of one failure are numbered, and a reference to one is its number. So
 `RetriesExhausted.last` and `__cause__` are one object again, and cycles end.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import groupby
 from types import GetSetDescriptorType, MemberDescriptorType
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal, cast
 
 import msgspec
 
@@ -19,9 +18,6 @@ from fusee.base.limits import NAME_BYTES_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.values.codec.plan import class_name, class_of
 from fusee.values.main_module import find_exactly, find_recorded
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
 """The start of the note that replaces the original `__traceback__`."""

@@ -3,8 +3,6 @@
 Unlike `decode`, this looks up no class, so it gives the same result in every process.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, cast
 

@@ -11,8 +11,6 @@ class. The hook makes a matching class a base of the stand-in as soon as that cl
 A stand-in is also a `StepFailed`, for code that tells these errors apart by `StepFailed.type`.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, cast
 from weakref import WeakSet, WeakValueDictionary

@@ -1,16 +1,11 @@
 """Read-only stand-ins for the objects in a recorded exception that cannot be stored."""
 
-from __future__ import annotations
-
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from collections.abc import Iterator, Mapping
+from typing import Any, NoReturn, cast
 
 import msgspec
 
 from fusee.values.failure.recorded import find_object, name_of_class
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 class SnapshotContents(msgspec.Struct, omit_defaults=True, rename={"class_name": "type"}):

@@ -8,18 +8,16 @@ Reading imports nothing and runs no constructor, validator or property of a clas
 data names. It calls only registered converters, and the default factories of new fields.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Sequence, Set
+from collections.abc import Callable, Iterable, Sequence, Set
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum, Flag
 from importlib import import_module
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -45,9 +43,6 @@ from fusee.values.failure.recorded import (
     stored_attributes,
 )
 from fusee.values.failure.snapshot import Snapshot, SnapshotContents, contents_of, make_snapshot
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 _VALUE_BYTES_MAX = 256 * KIB
 _SOFT_BYTES_MAX = 1 * MIB

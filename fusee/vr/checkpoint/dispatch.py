@@ -8,10 +8,6 @@
 - `fusee.vr.checkpoint.install` installs a downloaded checkpoint.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr import normal
 from fusee.vr.checkpoint import fetch, install, quorum_checkpoints, serve
 from fusee.vr.checkpoint.store_duties import (
@@ -22,14 +18,11 @@ from fusee.vr.checkpoint.store_duties import (
     Damaged,
     Made,
     ManifestRead,
+    StoreOutcome,
 )
-from fusee.vr.messages import Chunk, GetChunk, GetManifest, Manifest, Offer
-
-if TYPE_CHECKING:
-    from fusee.vr.checkpoint.store_duties import StoreOutcome
-    from fusee.vr.messages import CheckpointMessage
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.messages import CheckpointMessage, Chunk, GetChunk, GetManifest, Manifest, Offer
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 def on_message(state: ReplicaState, slot: int, message: CheckpointMessage, ready: Ready) -> None:

@@ -11,24 +11,23 @@ Source: VR Revisited (2012), section 5.2. Unlike in the paper, chunks hold rows,
 and the old state stays current until a single write replaces it.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.log.superblock import Checkpoint
-from fusee.vr.checkpoint.store_duties import Build, Collect, StageChunk
-from fusee.vr.messages import GetChunk, GetManifest
+from fusee.vr.checkpoint.store_duties import (
+    Build,
+    Built,
+    ChunkStaged,
+    Collect,
+    Collected,
+    StageChunk,
+)
+from fusee.vr.messages import Chunk, GetChunk, GetManifest, Manifest, Offer
 from fusee.vr.promises import is_view_saved
 from fusee.vr.repetition import Repetition
-
-if TYPE_CHECKING:
-    from fusee.vr.checkpoint.store_duties import Built, ChunkStaged, Collected
-    from fusee.vr.messages import Chunk, Manifest, Offer
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 TRIES_MAX = 8
 """After this many tries without a reply, the replica accepts the offer of a newer checkpoint."""

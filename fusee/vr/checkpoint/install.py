@@ -8,20 +8,12 @@ Either way, one superblock write makes the switch. The batches after the checkpo
 durable, and the replica sends the acks that it had withheld (C-5).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.vr.checkpoint.fetch import ready_to_install
 from fusee.vr.promises import is_log_view_saved
-from fusee.vr.ready import Keep
+from fusee.vr.ready import Keep, Ready
 from fusee.vr.repair import is_gone
-from fusee.vr.state import InstallJob, ReplicaStatus, StagedRange
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import Checkpoint
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.state import InstallJob, ReplicaState, ReplicaStatus, StagedRange
+lazy from fusee.log.superblock import Checkpoint
 
 
 def install_if_ready(state: ReplicaState, now_ns: int, ready: Ready) -> None:

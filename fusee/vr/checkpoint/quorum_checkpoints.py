@@ -12,10 +12,6 @@ Source: VR Revisited (2012), section 5.1, and TigerBeetle's checkpoint ids. Unli
 compare the content of their stores, not the bytes of files.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.base.ids import OpNumber
@@ -27,11 +23,8 @@ from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import Diverged
 from fusee.vr.promises import is_log_view_saved
 from fusee.vr.quorum import quorum_op
-from fusee.vr.ready import Keep
-
-if TYPE_CHECKING:
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+from fusee.vr.ready import Keep, Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 class CheckpointState(msgspec.Struct):

@@ -4,19 +4,11 @@ Any replica that holds the checkpoint answers, even a replaced member (M-6). A r
 moved on to another checkpoint offers that one instead. A replica without one does not reply (H-3).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.vr.checkpoint.store_duties import ReadChunk, ReadManifest
-from fusee.vr.messages import Chunk, Manifest, Offer
+from fusee.vr.checkpoint.store_duties import ChunkRead, ManifestRead, ReadChunk, ReadManifest
+from fusee.vr.messages import Chunk, GetChunk, GetManifest, Manifest, Offer
 from fusee.vr.promises import is_view_saved
-
-if TYPE_CHECKING:
-    from fusee.vr.checkpoint.store_duties import ChunkRead, ManifestRead
-    from fusee.vr.messages import GetChunk, GetManifest
-    from fusee.vr.ready import ReadLog, Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import ReadLog, Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:

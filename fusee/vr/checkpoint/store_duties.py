@@ -8,8 +8,6 @@ Each duty is followed here by its result, which the driver passes to `Replica.on
 in order, and a failed duty stops the replica (S-8).
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.log.superblock import Checkpoint

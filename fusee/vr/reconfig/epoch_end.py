@@ -4,16 +4,9 @@ Once that batch is appended, the primary appends nothing after it (M-2). Its mem
 effect only when the batch is committed (M-9).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from fusee.log.batch import BatchKind
+from fusee.log.batch import Batch, BatchKind
 from fusee.vr.reconfig.members import table_after
-
-if TYPE_CHECKING:
-    from fusee.log.batch import Batch
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.state import ReplicaState
 
 
 def note(state: ReplicaState, batch: Batch) -> None:

@@ -11,28 +11,20 @@ growing across epochs, and a new member copies the log before it enters the tabl
 tla/Membership.tla.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import Epoch
-from fusee.log.batch import BatchKind
+from fusee.log.batch import Batch, BatchKind
 from fusee.vr import announcements, normal, rollback_detection, view_change
 from fusee.vr.batch_requests import may_ask
-from fusee.vr.messages import EpochBegun, GetView, Prepare
+from fusee.vr.messages import AnyMessage, EpochBegun, GetView, Prepare
 from fusee.vr.promises import is_view_saved
 from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig import learners
 from fusee.vr.reconfig.members import MemberTable, sections_of
-
-if TYPE_CHECKING:
-    from fusee.log.batch import Batch
-    from fusee.vr.messages import AnyMessage
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
+lazy from fusee.vr.ready import Ready
+lazy from fusee.vr.state import ReplicaState
 
 
 def may_end(state: ReplicaState, now_ns: int) -> bool:

@@ -11,16 +11,12 @@ that get a new address (M-13).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from fusee.vr.reconfig.members import MemberTable
-
-if TYPE_CHECKING:
-    from fusee.log.superblock import Member
-    from fusee.vr.messages import PrepareOk
-    from fusee.vr.state import ReplicaState
+lazy from fusee.log.superblock import Member
+lazy from fusee.vr.messages import PrepareOk
+lazy from fusee.vr.state import ReplicaState
 
 
 class PendingTable(msgspec.Struct):

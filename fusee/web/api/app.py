@@ -1,13 +1,12 @@
 """The ASGI application of the HTTP API."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import uuid
+from collections.abc import Awaitable
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -16,6 +15,7 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
+lazy from starlette.types import ASGIApp, Receive, Scope, Send
 
 from fusee.api.requests import FROM_SDK, CodeTypesRequest
 from fusee.base.errors import FuseeError, QueryFailed, UpdateFailed, UpdateRejected
@@ -27,7 +27,7 @@ from fusee.values.failure.recorded import STACK_MARK, text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.failures import RaisedError, raised_error_of
 from fusee.web.api.openapi import openapi_document
-from fusee.web.api.route import GENERATED_KEY_PREFIX, IDEMPOTENCY_HEADER, ApiCall
+from fusee.web.api.route import GENERATED_KEY_PREFIX, IDEMPOTENCY_HEADER, ApiCall, ApiRoute
 from fusee.web.api.routes import ROUTES, steps
 from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
@@ -37,15 +37,8 @@ from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, Role, identity_of
 from fusee.web.stream_events import StreamEvents
 from fusee.web.values import parse_json
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable
-
-    from starlette.types import ASGIApp, Receive, Scope, Send
-
-    from fusee.web.access import AccessPolicy
-    from fusee.web.api.route import ApiRoute
-    from fusee.web.target import WebTarget
+lazy from fusee.web.access import AccessPolicy
+lazy from fusee.web.target import WebTarget
 
 LOGGER = logger("fusee.web")
 _GENERATED = GENERATED_KEY_PREFIX.encode()

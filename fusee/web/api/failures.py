@@ -1,7 +1,5 @@
 """A failure in the form from which an SDK rebuilds the error that code has raised."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

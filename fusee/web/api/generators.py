@@ -3,15 +3,8 @@
 The tests try openapi-python-client and openapi-typescript.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from fusee.values.codec.plan import class_of
-from fusee.values.codec.schema_definitions import identifier_of, parts_of, properties_of
-
-if TYPE_CHECKING:
-    from fusee.values.codec.schema_definitions import Schema
+from fusee.values.codec.schema_definitions import Schema, identifier_of, parts_of, properties_of
 
 
 def adapt_classes(classes: dict[str, Schema]) -> None:

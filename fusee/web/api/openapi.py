@@ -1,25 +1,20 @@
 """Build the OpenAPI document from the list of routes."""
 
-from __future__ import annotations
-
 import inspect
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from fusee.base.version import __version__
 from fusee.web.api.generators import adapt_schema
-from fusee.web.api.route import IDEMPOTENCY_HEADER
+from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiRoute
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
 from fusee.web.api.typed_paths import COMPONENTS, add_typed_paths
 from fusee.web.events import MEDIA_TYPE
 from fusee.web.stream_events import LAST_EVENT_HEADER
-
-if TYPE_CHECKING:
-    from fusee.api.code_types import CodeTypes
-    from fusee.web.api.route import ApiRoute
+lazy from fusee.api.code_types import CodeTypes
 
 Schema = dict[str, Any]
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -16,15 +17,10 @@ from fusee.base.names import check_id, check_name
 from fusee.values.codec.exact import plain_payload
 from fusee.web.api.schemas import NoParameters
 from fusee.web.values import payload_of, with_digits
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
-
-    from fusee.web.bulk_jobs import BulkJobs
-    from fusee.web.identity import Identity, Role
-    from fusee.web.stream_events import StreamEvents
-    from fusee.web.target import WebTarget
-
+lazy from fusee.web.bulk_jobs import BulkJobs
+lazy from fusee.web.identity import Identity, Role
+lazy from fusee.web.stream_events import StreamEvents
+lazy from fusee.web.target import WebTarget
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 RUN = "/runs/{id}"

@@ -1,7 +1,5 @@
 """The shared parameters, bodies and responses of the API. Docstrings go into its document."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Annotated, Any
 

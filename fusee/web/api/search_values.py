@@ -1,20 +1,15 @@
 """Search attributes as a client sends them with a start, a schedule or a search."""
 
-from __future__ import annotations
-
 from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
 
 from fusee.client.match import matching
-from fusee.sdk.ops.search import SearchKey
+from fusee.sdk.ops.search import SearchChange, SearchKey
 from fusee.web.api.schemas import Input
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.list_types import ListRequest
-    from fusee.sdk.ops.search import SearchChange
+lazy from fusee.engine.reports.list_types import ListRequest
 
 Time = Annotated[datetime, Meta(tz=True)]
 

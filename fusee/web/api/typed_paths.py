@@ -4,22 +4,16 @@ A route whose path has `{name}` gets a copy for each workflow, signal, query or 
 the name in its path, and the application's schemas in place of "any value".
 """
 
-from __future__ import annotations
-
 import copy
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
 
-from fusee.api.code_types import CodeTypes
-from fusee.values.codec.schema_definitions import identifier_of, with_references
+from fusee.api.code_types import CallTypes, CodeTypes
+from fusee.values.codec.schema_definitions import Schema, identifier_of, with_references
 from fusee.web.api.generators import adapt_classes, adapt_schema
-
-if TYPE_CHECKING:
-    from fusee.api.code_types import CallTypes
-    from fusee.values.codec.schema_definitions import Schema
 
 COMPONENTS = "#/components/schemas/"
 _NULL = {"type": "null"}

@@ -1,28 +1,22 @@
 """The actions on one run: their confirmation pages, and their execution."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple, get_args
+from typing import NamedTuple, get_args
 
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.diagnostics.policy import check_code
 from fusee.base.errors import ReservedId
 from fusee.base.names import check_id, check_name
-from fusee.engine.reports.describe import RunStatus
-from fusee.engine.reset_types import Reapply
+from fusee.engine.reports.describe import RunInfo, RunStatus
+from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.web.identity import Role
 from fusee.web.ui import forms
 from fusee.web.ui.formats import link
 from fusee.web.ui.operation_actions import pause_form_instead
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunInfo
-    from fusee.engine.reset_types import ResetResult
-    from fusee.web.ui.forms import Form
-    from fusee.web.ui.page import Page, PageCall
+lazy from fusee.web.ui.forms import Form
+lazy from fusee.web.ui.page import Page, PageCall
 
 
 class RunAction(NamedTuple):

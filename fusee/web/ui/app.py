@@ -1,13 +1,11 @@
 """The ASGI application of the web UI."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from functools import cache, partial
 from http import HTTPStatus
 from importlib.resources import files
-from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl
 
 import jinja2
@@ -15,6 +13,8 @@ from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.routing import Route
+lazy from starlette.requests import Request
+lazy from starlette.types import ASGIApp
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import instant
@@ -42,20 +42,13 @@ from fusee.web.ui import (
 from fusee.web.ui.outage import page_or_outage
 from fusee.web.ui.page import Page, PageCall
 from fusee.web.ui.status_problems import problem_lines, replica_problem_lines, with_problem_lines
+lazy from fusee.runtime.config import WebConfig
+lazy from fusee.web.access import AccessPolicy
+lazy from fusee.web.target import WebTarget
+lazy from fusee.web.ui.forms import Form
 
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from starlette.requests import Request
-    from starlette.types import ASGIApp
-
-    from fusee.runtime.config import WebConfig
-    from fusee.web.access import AccessPolicy
-    from fusee.web.target import WebTarget
-    from fusee.web.ui.forms import Form
-
-    PageFunction = Callable[[PageCall], Awaitable[Page]]
-    FormFunction = Callable[[PageCall, Form], Awaitable[Page | str]]
+type PageFunction = Callable[[PageCall], Awaitable[Page]]
+type FormFunction = Callable[[PageCall, Form], Awaitable[Page | str]]
 
 LOGGER = logger("fusee.web")
 FORM_FIELDS_MAX = argument_fields.FIELDS_MAX + 20

@@ -4,18 +4,14 @@ A text, a number or a choice gets a field of its own, and a required object gets
 members. Any other value is typed as JSON. The engine then checks the values' types.
 """
 
-from __future__ import annotations
-
 import math
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
 from fusee.values.codec.scalars import is_non_finite_text
 from fusee.web.ui.forms import typed_json
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 Schema = dict[str, Any]
 Kind = Literal["string", "integer", "number", "choice", "json"]

@@ -4,21 +4,15 @@ The call's own query usually no longer finds them: a retried run has a later run
 has another state. These queries name the runs instead.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from fusee.api.requests import ListRunsRequest
 from fusee.web.ui.formats import link, quoted
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.client.bulk import RunRef
-    from fusee.engine.reports.describe import RunListRow
-    from fusee.web.bulk_jobs import BulkJob
-    from fusee.web.target import WebTarget
+lazy from fusee.client.bulk import RunRef
+lazy from fusee.engine.reports.describe import RunListRow
+lazy from fusee.web.bulk_jobs import BulkJob
+lazy from fusee.web.target import WebTarget
 
 KEPT_RUNS = 10_000
 """How many runs a call remembers after its end."""

@@ -1,20 +1,13 @@
 """Compute the bars and the labels of the overview's charts. The template draws them as SVG."""
 
-from __future__ import annotations
-
-from datetime import timedelta
+from collections.abc import Sequence
+from datetime import datetime, timedelta
 from itertools import accumulate, pairwise
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote_plus
 
-from fusee.engine.reports.page_types import DURATION_BOUNDS_US
+from fusee.engine.reports.page_types import DURATION_BOUNDS_US, Period
 from fusee.web.ui.formats import duration, link
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-
-    from fusee.engine.reports.page_types import Period
 
 HEIGHT_MIN = 6
 """The height of a bar in percent of the highest, below which it would be overlooked."""

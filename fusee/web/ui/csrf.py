@@ -4,20 +4,15 @@ The server stores nothing, so a form stays valid across a restart and on another
 of `Origin` in `fusee.web.access` is a second, independent defence.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+
+lazy from starlette.requests import Request
+lazy from starlette.responses import Response
 
 from fusee.web.identity import AccessDenied
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from starlette.requests import Request
-    from starlette.responses import Response
 
 COOKIE = "fusee_csrf"
 _TOKEN = re.compile(r"[0-9a-f]{64}")

@@ -1,16 +1,12 @@
 """Turn values into the texts and links of pages. Templates escape everything returned here."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
-from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
 import msgspec
 
-if TYPE_CHECKING:
-    from fusee.values.failure.recorded import FailureInfo, FrameInfo
+lazy from fusee.values.failure.recorded import FailureInfo, FrameInfo
 
 INDENTED_CHARS_MAX = 50_000
 INDENTED_BRACKETS_MAX = 500

@@ -3,26 +3,19 @@
 Each form has a random request ID, so a form that is sent twice takes effect once.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from fusee.base.names import check_id, check_name
 from fusee.values.failure.recorded import text_of
 from fusee.web.errors import INTERNAL_ERROR, status_of
-from fusee.web.identity import AccessDenied
-from fusee.web.ui.page import Page
+from fusee.web.identity import AccessDenied, Role
+from fusee.web.ui.page import Page, PageCall
 from fusee.web.values import parse_json, payload_of
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.web.identity import Role
-    from fusee.web.ui.page import PageCall
-
-    Form = Mapping[str, str]
+type Form = Mapping[str, str]
 
 
 def require(call: PageCall, role: Role) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple, cast, get_args
+from typing import NamedTuple, cast, get_args
+lazy from datetime import datetime
 
 from fusee.api.requests import (
     ChangeLimitRequest,
@@ -23,15 +24,11 @@ from fusee.search.instants import parse_instant
 from fusee.web.identity import Role
 from fusee.web.ui import forms
 from fusee.web.ui.formats import link
-
-if TYPE_CHECKING:
-    from datetime import datetime
-
-    from fusee.engine.reports.list_types import QueueInfo
-    from fusee.engine.steps.permits import LimitInfo
-    from fusee.sdk.schedules.messages import ScheduleListRow
-    from fusee.web.ui.forms import Form
-    from fusee.web.ui.page import Page, PageCall
+lazy from fusee.engine.reports.list_types import QueueInfo
+lazy from fusee.engine.steps.permits import LimitInfo
+lazy from fusee.sdk.schedules.messages import ScheduleListRow
+lazy from fusee.web.ui.forms import Form
+lazy from fusee.web.ui.page import Page, PageCall
 
 SCHEDULE_EFFECTS = {
     "pause": "The schedule starts no runs until it is resumed, and does not catch up on the times"

@@ -1,11 +1,8 @@
 """The pages of schedules, queues, limits and of the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from fusee.admin.status.fleets import notes_on
 from fusee.admin.status.poll import NoAnswer, ask
@@ -15,16 +12,12 @@ from fusee.api.requests import ListLimitsRequest, ListQueuesRequest
 from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound
 from fusee.client.schedules import ScheduleClient
 from fusee.web.ui.formats import duration, equals, link
-from fusee.web.ui.page import Page
+from fusee.web.ui.page import Page, PageCall
 from fusee.web.ui.status_problems import engine_status, group_status
-from fusee.wire.admin_messages import GetViewHistory, ViewHistoryReply
-
-if TYPE_CHECKING:
-    from fusee.admin.status.group_view import ReplicaView
-    from fusee.engine.reports.list_types import QueueInfo
-    from fusee.io.net.tls import Tls
-    from fusee.web.ui.page import PageCall
-    from fusee.wire.admin_messages import ViewBegun
+from fusee.wire.admin_messages import GetViewHistory, ViewBegun, ViewHistoryReply
+lazy from fusee.admin.status.group_view import ReplicaView
+lazy from fusee.engine.reports.list_types import QueueInfo
+lazy from fusee.io.net.tls import Tls
 
 _TEXTS = {"remedy_of": remedy_of, "notes_on": notes_on}
 """The functions that the cluster's page calls."""

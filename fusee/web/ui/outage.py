@@ -4,12 +4,11 @@ A request waits 30 s for a primary, which suits a program but not a person. If a
 and a trivial request gets no answer either, the UI looks for the cause, and shows that instead.
 """
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import State
@@ -17,13 +16,8 @@ from fusee.admin.status.poll import BRIEF_S, poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import group_of
 from fusee.api.requests import NewestRequest
-from fusee.web.ui.page import Page
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.web.target import WebTarget
-    from fusee.web.ui.page import PageCall
+from fusee.web.ui.page import Page, PageCall
+lazy from fusee.web.target import WebTarget
 
 WAIT_S = 0.2
 """How long the page may take, and then the trivial request, before the UI looks for a cause."""

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.web.identity import Identity, Role
-    from fusee.web.target import WebTarget
+lazy from fusee.web.identity import Identity, Role
+lazy from fusee.web.target import WebTarget
 
 
 @dataclass(frozen=True)

@@ -1,19 +1,14 @@
 """What the search form of the list selects, and the query that it stands for."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from fusee.base.errors import BadQuery
 from fusee.engine.projection.summary import OpenState
 from fusee.search.instants import parse_instant
 from fusee.search.parser import parse
 from fusee.web.ui.formats import equals, link
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 PERIODS = {
     "15m": "15 minutes",

@@ -1,9 +1,7 @@
 """What the text in the search field stands for: an ID, a query, or a part of an error."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from fusee.api.requests import ListRunsRequest
 from fusee.base.errors import BadQuery
@@ -11,10 +9,8 @@ from fusee.base.limits import ID_BYTES_MAX, QUERY_BYTES_MAX
 from fusee.search.parser import parse
 from fusee.search.resolve import ERRORS_ARE_ENCRYPTED
 from fusee.web.ui.formats import equals, quoted
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunListRow
-    from fusee.web.ui.page import PageCall
+lazy from fusee.engine.reports.describe import RunListRow
+lazy from fusee.web.ui.page import PageCall
 
 ERROR_CHARS_MAX = 200
 """How much of a pasted message is searched for. The store has only the start of a long one."""

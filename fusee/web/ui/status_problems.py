@@ -1,29 +1,22 @@
 """The problems of `fusee cluster status`, for the pages that show them (AD-12)."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from msgspec.structs import astuple
 
-from fusee.admin.status.engine_status import standalone_status, with_engine_status
+from fusee.admin.status.engine_status import EngineStatus, standalone_status, with_engine_status
 from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.group_view import State
+from fusee.admin.status.group_view import GroupView, State
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import NoReply, group_of
 from fusee.api.requests import CountRunsRequest, ListRunsRequest
 from fusee.base.errors import EngineError, FuseeError
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from fusee.admin.status.engine_status import EngineStatus
-    from fusee.admin.status.group_view import GroupView
-    from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
-    from fusee.web.target import GroupAddress, WebTarget
-    from fusee.web.ui.page import Page, PageCall
+lazy from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
+lazy from fusee.web.target import GroupAddress, WebTarget
+lazy from fusee.web.ui.page import Page, PageCall
 
 LIST_PRIMARY_S, LIST_BACKUP_S = 2.0, 0.2
 """How long the list of runs waits for a replica. The primary says which silent backups are dead."""

@@ -1,21 +1,16 @@
 """The streams on the page of a run."""
 
-from __future__ import annotations
-
 from itertools import groupby
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from fusee.api.requests import ReadItemsRequest
 from fusee.base.limits import KIB
-from fusee.engine.reports.describe import text_of
+from fusee.engine.reports.describe import RunInfo, text_of
 from fusee.record.encryption.turns import Unreadable
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunInfo
-    from fusee.engine.reports.page_types import ItemEntry
-    from fusee.web.ui.page import PageCall
+lazy from fusee.engine.reports.page_types import ItemEntry
+lazy from fusee.web.ui.page import PageCall
 
 SHOWN_STREAMS_MAX = 4
 SHOWN_CHARS_MAX = 20_000

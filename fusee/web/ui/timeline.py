@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import PendingOperation
-    from fusee.engine.reports.page_types import JournalPage, PageOperation
+lazy from fusee.engine.reports.describe import PendingOperation
+lazy from fusee.engine.reports.page_types import JournalPage, PageOperation
 
 WIDTH_MIN = 0.5
 """The width of the shortest bar, in percent, so that an operation that took no time is visible."""

@@ -4,8 +4,6 @@ A project may use both, as Wagtail does on Django 6. Both read the setting `TASK
 the backend for the class of a task. So all tasks of a process belong to the package chosen here.
 """
 
-from __future__ import annotations
-
 from importlib import metadata, util
 from typing import TYPE_CHECKING
 

@@ -1,13 +1,11 @@
 """`Backend`, which enqueues a task as a row of the outbox, and reads its result from its run."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from django.apps import apps
@@ -28,9 +26,7 @@ from fusee.integrations.django.tasks.workflow import (
     task_error,
     with_value,
 )
-
-if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunInfo
+lazy from fusee.engine.reports.describe import RunInfo
 
 OPTIONS: dict[str, Any] = {"concurrency": 8, "database": DEFAULT_DB_ALIAS, "engine": {}}
 """The options of a backend, with their defaults."""

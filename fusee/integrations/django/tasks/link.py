@@ -1,13 +1,12 @@
 """How a process reaches the engine of a backend: through the outbox, and with requests."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import threading
 import time
+from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from django.apps import apps
 from msgspec.structs import replace
@@ -15,22 +14,16 @@ from msgspec.structs import replace
 from fusee.admin.encryption import ask_encrypted
 from fusee.admin.messages import CallResult, Refusal, RefusalKind, SendCall
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
-from fusee.api.requests import StartRequest
+from fusee.api.requests import Request, StartRequest
 from fusee.base.errors import ConfigError, EngineError, KeyMissing, RunNotFound
 from fusee.embed.arguments import is_server_url, resolve_cipher
 from fusee.embed.engine import Engine
 from fusee.integrations.database import OUTBOX_NAMES
 from fusee.integrations.django import Database
-from fusee.integrations.outbox import Outbox, Row
+from fusee.integrations.outbox import Outbox, OutboxRequest, Row
 from fusee.io.host import fork
 from fusee.runtime.config import MEMORY, EngineConfig
 from fusee.runtime.config_loader import load_config
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from fusee.api.requests import Request
-    from fusee.integrations.outbox import OutboxRequest
 
 R = TypeVar("R")
 

@@ -3,13 +3,12 @@
 Its name, its input and its operations are stored, so they must stay compatible.
 """
 
-from __future__ import annotations
-
 import json
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 from traceback import format_exception
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from django.conf import settings
@@ -20,9 +19,6 @@ from django.utils.module_loading import import_string
 import fusee
 from fusee.base.names import storable_name
 from fusee.integrations.django.tasks import api
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 WORKER_ID = "fusee"
 """Django counts attempts by these IDs. A call that repeats an interrupted one is no new attempt."""

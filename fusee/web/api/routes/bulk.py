@@ -1,7 +1,5 @@
 """The routes that act on many runs."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import msgspec

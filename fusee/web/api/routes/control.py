@@ -1,9 +1,8 @@
 """The routes of operators' actions on one run."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta
@@ -16,9 +15,6 @@ from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, ordinal_of
 from fusee.web.api.schemas import EmptyResponse, Reason, ReasonBody, RunParameters
 from fusee.web.identity import Role
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 EARLIER_RUNS_MAX = 20
 """How many runs before the newest are asked whether a repeated request has followed them."""

@@ -1,7 +1,5 @@
 """The routes of concurrency limits and rate limits."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Annotated
 

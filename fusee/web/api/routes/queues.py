@@ -1,9 +1,7 @@
 """The routes of the queues of runs."""
 
-from __future__ import annotations
-
 import uuid
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -15,9 +13,7 @@ from fusee.sdk.queues import checked_rule
 from fusee.web.api.route import ApiCall, ApiRoute
 from fusee.web.api.schemas import Duration, NoParameters, ReasonBody
 from fusee.web.identity import Role
-
-if TYPE_CHECKING:
-    from fusee.record.kinds import QueueRule
+lazy from fusee.record.kinds import QueueRule
 
 Bound = Annotated[int, Meta(ge=1, le=LIMIT_SIZE_MAX)]
 

@@ -1,8 +1,6 @@
 """The routes that list and describe runs."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -11,7 +9,7 @@ from fusee.admin.run_tree import tree_of
 from fusee.api import requests
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus, status_word
 from fusee.engine.reports.tree import RunTree
-from fusee.record.kinds import Status
+from fusee.record.kinds import Closed, Status
 from fusee.values.failure.brief import describe_failure
 from fusee.web.api.failures import raised_error_of
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, json_of, wait_s_of
@@ -28,10 +26,6 @@ from fusee.web.api.schemas import (
 )
 from fusee.web.api.search_values import search_of
 from fusee.web.identity import Role
-
-if TYPE_CHECKING:
-    from fusee.record.kinds import Closed
-
 
 _ERROR_TYPES = {
     Status.CANCELLED: "WorkflowCancelled",

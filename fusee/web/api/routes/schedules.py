@@ -1,10 +1,8 @@
 """The routes of schedules."""
 
-from __future__ import annotations
-
 import uuid
 from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -14,7 +12,7 @@ from fusee.base.checksum import hash128
 from fusee.base.limits import SCHEDULE_TIMES_MAX
 from fusee.base.names import check_name
 from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
-from fusee.sdk.schedules.calendar import At, Cron, Every, Fold, Gap, rules_of
+from fusee.sdk.schedules.calendar import At, Calendar, Cron, Every, Fold, Gap, rules_of
 from fusee.sdk.schedules.messages import BackfillResult, ScheduleInfo, ScheduleListRow
 from fusee.sdk.schedules.state import Overlap
 from fusee.web.api.route import ApiCall, ApiRoute
@@ -30,9 +28,6 @@ from fusee.web.api.schemas import (
 from fusee.web.api.search_values import Search, Time, changes_of
 from fusee.web.identity import Role
 from fusee.web.values import payload_of
-
-if TYPE_CHECKING:
-    from fusee.sdk.schedules.calendar import Calendar
 
 
 class CalendarBody(Input, frozen=True):

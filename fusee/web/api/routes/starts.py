@@ -1,7 +1,5 @@
 """The routes that start runs. Those below `/workflows` have a typed form for each workflow."""
 
-from __future__ import annotations
-
 from time import monotonic
 from typing import Annotated, Any
 

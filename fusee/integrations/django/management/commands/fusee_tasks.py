@@ -1,13 +1,12 @@
 """`manage.py fusee_tasks`: run the tasks of `django.tasks`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time
 from contextlib import closing, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from argparse import ArgumentParser
 
 from django.core.management.base import BaseCommand, CommandError
 
@@ -15,9 +14,6 @@ import fusee
 from fusee.integrations.django.tasks import Backend, api
 from fusee.integrations.django.tasks.workflow import run_task
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
-
-if TYPE_CHECKING:
-    from argparse import ArgumentParser
 
 LOCK_TIMEOUT_S = 20.0
 """How long the command waits for its predecessor, which may still let its tasks finish."""
