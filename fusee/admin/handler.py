@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from msgspec.structs import astuple
 
@@ -21,7 +21,6 @@ from fusee.engine.reports.describe import RunStatus
 from fusee.wire.frame import BadFrame
 lazy from fusee.record.encryption.cipher import Cipher
 
-R = TypeVar("R")
 LOGGER = logger("fusee.admin")
 BEGUN_MAX = 10
 """How many requests of a `SendCalls` begin in one pass of the loop, which they would block."""
@@ -117,7 +116,7 @@ class KeylessTarget:
         """See `Caller.format_level`."""
         return self._target.format_level
 
-    async def call(self, request: requests.Request[R]) -> R:
+    async def call[R](self, request: requests.Request[R]) -> R:
         """Execute a request that needs no key. Raises `KeyMissing` for any other."""
         return await self._target.call(without_key(request))
 

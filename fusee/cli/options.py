@@ -4,7 +4,7 @@ import math
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
@@ -18,8 +18,6 @@ from fusee.cli.output import FORMATS, TABLE
 lazy from fusee.client.actor import acting_as, process_user
 lazy from fusee.log import superblock
 lazy from fusee.wire.worker_messages import SERVER_SOCKET_FILE
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 SECONDS_MAX = 1_000_000
 """The longest timeout. A socket waits for at most 2**31 ms."""
@@ -90,7 +88,7 @@ def _directory_of_socket(text: str) -> Path | None:
     return socket.parent if is_default and os.path.exists(socket.parent / superblock.FILE) else None
 
 
-def _dir_option(kind: click.Path) -> Callable[[F], F]:
+def _dir_option[F: Callable[..., Any]](kind: click.Path) -> Callable[[F], F]:
     return click.option(
         "--dir",
         "directory",
@@ -145,7 +143,9 @@ class Seconds(click.FloatRange):
         return seconds
 
 
-def waiting_option(text: str, default_s: float, max_s: float = SECONDS_MAX) -> Callable[[F], F]:
+def waiting_option[F: Callable[..., Any]](
+    text: str, default_s: float, max_s: float = SECONDS_MAX
+) -> Callable[[F], F]:
     """Return a `--timeout` option with the help text `text`."""
     return click.option(
         "--timeout",

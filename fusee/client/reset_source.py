@@ -12,7 +12,7 @@ lazy from fusee.engine.reset_types import Reapply
 lazy from fusee.engine.runs.run_state import FinishedRun, RunState
 lazy from fusee.journal.pieces import Scan
 
-_ENDED = object()
+_ENDED = sentinel("_ENDED")
 
 
 async def prepare_source(

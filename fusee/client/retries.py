@@ -8,7 +8,7 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -27,8 +27,6 @@ from fusee.engine.runs.lookup import committed_ordinal
 from fusee.record.kinds import Closed
 lazy from fusee.client.local import LocalDispatcher
 lazy from fusee.wire.calls import StepOutcome
-
-T = TypeVar("T")
 
 CALL_S = 30.0
 """How long a call is retried before it fails."""
@@ -58,7 +56,7 @@ class RetryingCaller(ABC):
         """Return whether this engine executes a request itself now."""
 
     @abstractmethod
-    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+    async def _forward[T](self, request: Request[T], until_s: float | None) -> T:
         """Send a request to another engine. Raises `RequestLost` or `TooManyRequests`."""
 
     @abstractmethod
@@ -89,7 +87,7 @@ class RetryingCaller(ABC):
         """See `Caller.format_level`."""
         return self._local.core.log.format_level
 
-    def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
+    def call[T](self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """Execute a request on the primary; see `Caller.call`."""
         if isinstance(request, ResultRequest):
             return cast("Coroutine[Any, Any, T]", self._result(request))
@@ -101,7 +99,7 @@ class RetryingCaller(ABC):
             return self._call_since(first, is_id_new=is_id_new)
         return self._execute(first, is_unlimited=request.is_unlimited)
 
-    async def _call_same_run(self, request: Request[T]) -> T:
+    async def _call_same_run[T](self, request: Request[T]) -> T:
         """Fix the ordinal now, so that a retry cannot reach a later run of the ID."""
         fields: Any = request
         if fields.ordinal is None:
@@ -112,7 +110,7 @@ class RetryingCaller(ABC):
             request = replace(request, ordinal=newest)
         return await self._execute(request, is_unlimited=request.is_unlimited)
 
-    async def _call_since(self, request: Request[T], *, is_id_new: bool) -> T:
+    async def _call_since[T](self, request: Request[T], *, is_id_new: bool) -> T:
         """Note the newest run now, so that a retry cannot deliver a message to a second run."""
         self._check_usable()
         workflow_id, ordinal = request.routing_id, getattr(request, "ordinal", None)
@@ -161,7 +159,7 @@ class RetryingCaller(ABC):
 
     # ------------------------------------------------------------ retries
 
-    async def _execute(
+    async def _execute[T](
         self,
         request: Request[T],
         *,

@@ -10,7 +10,7 @@
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.api.envelopes import Answer, BadCall, Call, Envelope, Forget, More, Part, decode, unread
 from fusee.base.errors import (
@@ -26,8 +26,6 @@ lazy from fusee.client.forwarded_handler import ForwardedRequestHandler
 lazy from fusee.client.local import LocalDispatcher
 lazy from fusee.engine.roles import Roles
 lazy from fusee.wire.calls import CallTransport
-
-T = TypeVar("T")
 
 _REPLACED = "this replica was replaced or removed, so use another replica of the group"
 
@@ -101,7 +99,7 @@ class RequestRouter(RetryingCaller):
             return False
         return not self._roles.is_replaced
 
-    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+    async def _forward[T](self, request: Request[T], until_s: float | None) -> T:
         """Send a request to the primary. Also raises `RequestLost` if no primary is known."""
         primary = self._roles.primary
         if primary is None:

@@ -9,7 +9,7 @@ import asyncio
 import sqlite3
 import threading
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
@@ -23,8 +23,6 @@ lazy from fusee.io.host.wakeup import Wake
 lazy from fusee.store.location import DatabaseLocation
 lazy from fusee.store.reader import Reader
 lazy from fusee.store.search.executor import SearchExecutor
-
-T = TypeVar("T")
 
 
 class ApplyProgress(Protocol):
@@ -122,7 +120,7 @@ class SearchService:
             lambda executor, held, now_us: executor.last_expiry_us(closed_until_us)
         )
 
-    async def _answer(self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
+    async def _answer[T](self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
         if self._query_count >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
         self._query_count += 1

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -37,8 +37,6 @@ from fusee.wire.calls import StartReply
 from fusee.wire.frame import BadFrame
 lazy from fusee.engine.core import Core
 
-R = TypeVar("R")
-
 STORES: ContextVar[bool] = ContextVar("fusee_stores", default=False)
 """Tells a client's router to store the present call. Tracing lies between the two."""
 ERROR_CHARS_MAX = 500
@@ -58,7 +56,7 @@ class StoringCaller:
         """See `Caller.format_level`."""
         return self._inner.format_level
 
-    async def call(self, request: Request[R]) -> R:
+    async def call[R](self, request: Request[R]) -> R:
         """See `Caller.call`."""
         token = STORES.set(_can_store(request))
         try:

@@ -1,7 +1,7 @@
 """`engine.bulk(...)`: make one call on many runs."""
 
 from collections.abc import Callable, Iterable
-from typing import Any, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
 from fusee.base.names import check_id, check_ordinal, check_reason
 from fusee.base.run_rules import call_at_level
@@ -12,8 +12,6 @@ lazy from fusee.api.requests import Caller, ControlVerb, Request
 lazy from fusee.embed.loop_bridge import LoopBridge
 lazy from fusee.engine.reports.list_types import BulkResult, ListRequest
 lazy from fusee.sdk.ops.search import SearchChange
-
-T = TypeVar("T")
 
 
 class NamedRun(Protocol):
@@ -90,7 +88,7 @@ class Bulk:
     @overload
     async def signal(self, signal: SignalSender[None], /) -> BulkResult: ...
     @overload
-    async def signal(self, signal: SignalSender[T], value: T, /) -> BulkResult: ...
+    async def signal[T](self, signal: SignalSender[T], value: T, /) -> BulkResult: ...
     @overload
     async def signal(self, signal: str, value: Any = None, /) -> BulkResult: ...
     async def signal(self, signal: SignalSender[Any] | str, value: Any = None, /) -> BulkResult:
@@ -154,7 +152,7 @@ class SyncBulk:
     @overload
     def signal(self, signal: SignalSender[None], /) -> BulkResult: ...
     @overload
-    def signal(self, signal: SignalSender[T], value: T, /) -> BulkResult: ...
+    def signal[T](self, signal: SignalSender[T], value: T, /) -> BulkResult: ...
     @overload
     def signal(self, signal: str, value: Any = None, /) -> BulkResult: ...
     def signal(self, signal: Any, value: Any = None, /) -> BulkResult:

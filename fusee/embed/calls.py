@@ -1,7 +1,7 @@
 """The calls that start, find and delete runs. `Engine` and the simulator both inherit them."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, ParamSpec, Self, TypeVar
+from typing import Any, Self
 
 from msgspec.structs import replace
 
@@ -30,11 +30,6 @@ lazy from fusee.sdk.ops.search import SearchChange
 lazy from fusee.sdk.queues import Queue
 lazy from fusee.sdk.retry import Duration
 lazy from fusee.sdk.workflow import Workflow
-
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
-A = TypeVar("A")
 
 
 class StartView:
@@ -149,7 +144,7 @@ class EngineCalls(StartView, CompletionCalls):
         """Lists the engine's concurrency limits and rate limits, and changes them at run time."""
         return Limits(self._client, self._new_id)
 
-    async def start(
+    async def start[**P, R](
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> Run[R]:
         """Start a run, and return its handle once the start is durable.
@@ -177,7 +172,7 @@ class EngineCalls(StartView, CompletionCalls):
         """
         return await self._start(workflow, workflow_id, args, kwargs, is_acknowledged=True)
 
-    async def run(
+    async def run[**P, R](
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
         """Start a run and return its result.
@@ -189,7 +184,7 @@ class EngineCalls(StartView, CompletionCalls):
         del args, kwargs  # They are stored, and the wait may be long.
         return await run.result()
 
-    async def signal_with_start(
+    async def signal_with_start[**P, R, T](
         self,
         workflow: Workflow[P, R],
         workflow_id: str,
@@ -221,7 +216,7 @@ class EngineCalls(StartView, CompletionCalls):
             workflow, workflow_id, args, kwargs, is_acknowledged=True, message=message
         )
 
-    async def update_with_start(
+    async def update_with_start[**P, R, T, A](
         self,
         workflow: Workflow[P, R],
         workflow_id: str,
@@ -259,7 +254,7 @@ class EngineCalls(StartView, CompletionCalls):
         result: A = await run._send_update(typed, payload, request_id, None)  # pyright: ignore[reportPrivateUsage]
         return run, result
 
-    def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> Run[R]:
+    def get[**P, R](self, workflow: Workflow[P, R] | str, workflow_id: str) -> Run[R]:
         """Return a handle for the newest run of an ID, without checking that there is one.
 
         Args:
@@ -368,7 +363,7 @@ class EngineCalls(StartView, CompletionCalls):
         request = attributed(DeleteRequest(workflow_id, check_ordinal(ordinal)))
         return (await self._client().call(request)).was_there
 
-    async def _start(
+    async def _start[R](
         self,
         workflow: Workflow[Any, R],
         workflow_id: str,
@@ -381,7 +376,7 @@ class EngineCalls(StartView, CompletionCalls):
         """Start a run. Unless `is_acknowledged`, this may return before the start is durable."""
         raise NotImplementedError
 
-    async def _start_intercepted(
+    async def _start_intercepted[R](
         self,
         chain: InterceptorChain,
         workflow: Workflow[Any, R],

@@ -14,7 +14,7 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from fusee.base.errors import DirectoryLocked, EngineError, EngineStopped, ForkedEngine
 from fusee.base.logging import logger
@@ -22,8 +22,6 @@ from fusee.io.host import fork
 from fusee.loop.host_support import new_thread_loop
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
-
-T = TypeVar("T")
 
 LOGGER = logger("fusee")
 NOT_OPEN = (
@@ -86,7 +84,7 @@ class LoopBridge:
             with suppress(EngineStopped):  # The application has already ended its loop.
                 self.call(lambda: engine.close(drain_s))
 
-    def call(self, function: Callable[[], Awaitable[T]]) -> T:
+    def call[T](self, function: Callable[[], Awaitable[T]]) -> T:
         """Call and await a function on the engine's loop, in a copy of the caller's context.
 
         An exception that interrupts the wait, such as `KeyboardInterrupt`, cancels the call.

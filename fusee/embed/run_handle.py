@@ -44,9 +44,6 @@ lazy from fusee.sdk.streams import StreamSource, stream_of
 lazy from fusee.values.codec.payload import Codec
 
 R = TypeVar("R")
-T = TypeVar("T")
-I = TypeVar("I")  # noqa: E741 - input, as in the documentation
-O = TypeVar("O")  # noqa: E741 - output
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +149,7 @@ class Run(Generic[R]):
         self, signal: SignalSender[None], /, *, signal_id: str | None = None
     ) -> SignalDropped | None: ...
     @overload
-    async def signal(
+    async def signal[T](
         self, signal: SignalSender[T], value: T, /, *, signal_id: str | None = None
     ) -> SignalDropped | None: ...
     @overload
@@ -188,9 +185,9 @@ class Run(Generic[R]):
         return SignalDropped(signal_id or "") if input_differs else None
 
     @overload
-    async def query(self, query: QueryCaller[None, O], /) -> O: ...
+    async def query[O](self, query: QueryCaller[None, O], /) -> O: ...
     @overload
-    async def query(self, query: QueryCaller[I, O], value: I, /) -> O: ...
+    async def query[I, O](self, query: QueryCaller[I, O], value: I, /) -> O: ...
     @overload
     async def query(self, query: str, value: Any = None, /) -> Any: ...
     async def query(self, query: QueryCaller[Any, Any] | str, value: Any = None, /) -> Any:
@@ -213,11 +210,11 @@ class Run(Generic[R]):
         return typed.decode(answer)
 
     @overload
-    def read(
+    def read[T](
         self, stream: StreamSource[T], /, *, after: int | None = None, restarts: Literal[False]
     ) -> StreamReader[StreamItem[T]]: ...
     @overload
-    def read(
+    def read[T](
         self,
         stream: StreamSource[T],
         /,
@@ -273,7 +270,9 @@ class Run(Generic[R]):
         return reader._without_earlier_runs() if self._is_from_reset else reader  # pyright: ignore[reportPrivateUsage]
 
     @overload
-    async def latest(self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
+    async def latest[T](
+        self, stream: StreamSource[T], /, *, timeout: Duration | None = None
+    ) -> T: ...
     @overload
     async def latest(self, stream: str, /, *, timeout: Duration | None = None) -> Any: ...
     async def latest(
@@ -451,7 +450,7 @@ class Run(Generic[R]):
         await self._client.call(attributed(ControlRequest(self.id, self.ordinal, verb), reason))
 
     @overload
-    async def update(
+    async def update[O](
         self,
         update: UpdateSender[None, O],
         /,
@@ -460,7 +459,7 @@ class Run(Generic[R]):
         timeout: Duration | None = None,
     ) -> O: ...
     @overload
-    async def update(
+    async def update[I, O](
         self,
         update: UpdateSender[I, O],
         value: I,
@@ -526,7 +525,7 @@ class Run(Generic[R]):
         return typed.decode_result(payload_of(self, typed.name, reply))
 
     @overload
-    async def start_update(
+    async def start_update[O](
         self,
         update: UpdateSender[None, O],
         /,
@@ -535,7 +534,7 @@ class Run(Generic[R]):
         timeout: Duration | None = None,
     ) -> UpdateHandle[O]: ...
     @overload
-    async def start_update(
+    async def start_update[I, O](
         self,
         update: UpdateSender[I, O],
         value: I,
@@ -578,7 +577,7 @@ class Run(Generic[R]):
         return UpdateHandle(self._client, self, typed, reply.update_id, reply)
 
     @overload
-    def get_update(self, update: UpdateSender[Any, O], update_id: str, /) -> UpdateHandle[O]: ...
+    def get_update[O](self, update: UpdateSender[Any, O], update_id: str, /) -> UpdateHandle[O]: ...
     @overload
     def get_update(self, update: str, update_id: str, /) -> UpdateHandle[Any]: ...
     def get_update(

@@ -2,7 +2,7 @@
 
 import builtins
 from collections.abc import Iterable, Mapping
-from typing import Any, ParamSpec, Protocol
+from typing import Any, Protocol
 lazy from datetime import datetime
 
 from msgspec.structs import replace
@@ -19,8 +19,6 @@ lazy from fusee.sdk.queues import Queue
 lazy from fusee.sdk.retry import Duration
 lazy from fusee.sdk.schedules.messages import Put, ScheduleInfo, ScheduleListRow
 lazy from fusee.sdk.schedules.state import Overlap
-
-P = ParamSpec("P")
 
 
 class CallSource(Protocol):
@@ -122,7 +120,7 @@ class Schedules:
         )
         return Schedules(self._engine, options)
 
-    async def put(
+    async def put[**P](
         self,
         name: str,
         when: Calendar | Iterable[Calendar],
@@ -300,7 +298,7 @@ class SyncSchedules:
         )
         return SyncSchedules(view, self._bridge)
 
-    def put(
+    def put[**P](
         self,
         name: str,
         when: Calendar | Iterable[Calendar],

@@ -5,7 +5,7 @@ until that returns.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Any, Generic, Literal, ParamSpec, Self, TypeVar, overload
+from typing import Any, Generic, Literal, Self, TypeVar, overload
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
@@ -31,9 +31,7 @@ lazy from fusee.sdk.retry import Duration
 lazy from fusee.sdk.streams import StreamSource
 lazy from fusee.sdk.workflow import Workflow
 
-P = ParamSpec("P")
 R = TypeVar("R")
-T = TypeVar("T")
 A = TypeVar("A")
 
 
@@ -137,20 +135,20 @@ class SyncEngine:
         """The schedules; see `Engine.schedules`."""
         return SyncSchedules(self._engine.schedules, self._bridge)
 
-    def start(
+    def start[**P, R](
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> SyncRun[R]:
         """Start a run and return once that is durable; see `Engine.start`."""
         run = self._starting(lambda: self._engine.start(workflow, workflow_id, *args, **kwargs))
         return SyncRun(run, self._bridge)
 
-    def run(
+    def run[**P, R](
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
         """Start a run and wait for its result; see `Engine.run`."""
         return self._starting(lambda: self._engine.run(workflow, workflow_id, *args, **kwargs))
 
-    def signal_with_start(
+    def signal_with_start[**P, R, T](
         self,
         workflow: Workflow[P, R],
         workflow_id: str,
@@ -168,7 +166,7 @@ class SyncEngine:
         )
         return SyncRun(run, self._bridge)
 
-    def update_with_start(
+    def update_with_start[**P, R, T, A](
         self,
         workflow: Workflow[P, R],
         workflow_id: str,
@@ -186,7 +184,7 @@ class SyncEngine:
         )
         return SyncRun(run, self._bridge), result
 
-    def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> SyncRun[R]:
+    def get[**P, R](self, workflow: Workflow[P, R] | str, workflow_id: str) -> SyncRun[R]:
         """Return a handle of the newest run of an ID; see `Engine.get`."""
         return SyncRun(self._engine.get(workflow, workflow_id), self._bridge)
 
@@ -239,7 +237,7 @@ class SyncEngine:
         """Report that the holder of a token is still working; see `Engine.heartbeat`."""
         self._bridge.call(lambda: self._engine.heartbeat(token, details))
 
-    def _starting(self, start: Callable[[], Awaitable[T]]) -> T:
+    def _starting[T](self, start: Callable[[], Awaitable[T]]) -> T:
         try:
             return self._bridge.call(start)
         except (AlreadyRunning, AlreadyFinished, UpdateRejected) as error:
@@ -272,7 +270,7 @@ class SyncRun(Generic[R]):
         self, signal: SignalSender[None], /, *, signal_id: str | None = None
     ) -> SignalDropped | None: ...
     @overload
-    def signal(
+    def signal[T](
         self, signal: SignalSender[T], value: T, /, *, signal_id: str | None = None
     ) -> SignalDropped | None: ...
     @overload
@@ -286,9 +284,9 @@ class SyncRun(Generic[R]):
         return self._bridge.call(lambda: self._run.signal(signal, value, signal_id=signal_id))
 
     @overload
-    def query(self, query: QueryCaller[None, A], /) -> A: ...
+    def query[A](self, query: QueryCaller[None, A], /) -> A: ...
     @overload
-    def query(self, query: QueryCaller[T, A], value: T, /) -> A: ...
+    def query[T, A](self, query: QueryCaller[T, A], value: T, /) -> A: ...
     @overload
     def query(self, query: str, value: Any = None, /) -> Any: ...
     def query(self, query: Any, value: Any = None, /) -> Any:
@@ -297,11 +295,11 @@ class SyncRun(Generic[R]):
         return self._bridge.call(lambda: ask(query, value))
 
     @overload
-    def read(
+    def read[T](
         self, stream: StreamSource[T], /, *, after: int | None = None, restarts: Literal[False]
     ) -> SyncStreamReader[StreamItem[T]]: ...
     @overload
-    def read(
+    def read[T](
         self,
         stream: StreamSource[T],
         /,
@@ -325,7 +323,7 @@ class SyncRun(Generic[R]):
         return SyncStreamReader(reader, self._bridge)
 
     @overload
-    def latest(self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
+    def latest[T](self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
     @overload
     def latest(self, stream: str, /, *, timeout: Duration | None = None) -> Any: ...
     def latest(self, stream: Any, /, *, timeout: Duration | None = None) -> Any:
@@ -349,7 +347,7 @@ class SyncRun(Generic[R]):
         self._bridge.call(lambda: self._run.resume(reason))
 
     @overload
-    def update(
+    def update[A](
         self,
         update: UpdateSender[None, A],
         /,
@@ -358,7 +356,7 @@ class SyncRun(Generic[R]):
         timeout: Duration | None = None,
     ) -> A: ...
     @overload
-    def update(
+    def update[T, A](
         self,
         update: UpdateSender[T, A],
         value: T,
@@ -391,7 +389,7 @@ class SyncRun(Generic[R]):
         return self._updating(lambda: send(update, value, update_id=update_id, timeout=timeout))
 
     @overload
-    def start_update(
+    def start_update[A](
         self,
         update: UpdateSender[None, A],
         /,
@@ -400,7 +398,7 @@ class SyncRun(Generic[R]):
         timeout: Duration | None = None,
     ) -> SyncUpdateHandle[A]: ...
     @overload
-    def start_update(
+    def start_update[T, A](
         self,
         update: UpdateSender[T, A],
         value: T,
@@ -434,7 +432,7 @@ class SyncRun(Generic[R]):
         return SyncUpdateHandle(handle, self._updating)
 
     @overload
-    def get_update(
+    def get_update[A](
         self, update: UpdateSender[Any, A], update_id: str, /
     ) -> SyncUpdateHandle[A]: ...
     @overload
@@ -445,7 +443,7 @@ class SyncRun(Generic[R]):
         """Return a handle for an update that was sent earlier; see `Run.get_update`."""
         return SyncUpdateHandle(self._run.get_update(update, update_id), self._updating)
 
-    def _updating(self, call: Callable[[], Awaitable[T]]) -> T:
+    def _updating[T](self, call: Callable[[], Awaitable[T]]) -> T:
         try:
             return self._bridge.call(call)
         except UpdateRejected as error:

@@ -10,7 +10,6 @@ appends and step functions are timed: all of them on a quiet engine, few on a bu
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from operator import itemgetter
-from typing import ParamSpec, TypeVar
 
 import msgspec
 
@@ -36,8 +35,6 @@ lazy from fusee.engine.runs.run_state import RunState
 
 type Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]
 
-P = ParamSpec("P")
-T = TypeVar("T")
 SAMPLES_MAX = 8
 """How many appends, and how many step functions, are timed after each `count_committed`."""
 _UNREPORTED = WorkflowMeasurements()
@@ -77,7 +74,7 @@ class Meter:
         self._not_steps: dict[RunState, set[int]] = {}
         """Positions of sleeps, messages and updates, whose outcomes look like those of steps."""
 
-    def time_block(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def time_block[**P, T](self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call `work`, and count its time as one for which the engine has blocked the loop."""
         if self._is_blocking:
             return work(*args, **kwargs)

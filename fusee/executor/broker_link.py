@@ -5,15 +5,13 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.api.requests import FOR_POOLS, Caller, OfferEventsRequest, OffersRequest, Request
 from fusee.base.errors import EngineStopped, FuseeError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.logging import logger
 lazy from fusee.wire.calls import Offer, OfferEvent
-
-T = TypeVar("T")
 
 LOGGER = logger("fusee")
 BATCH_MAX = 5_000
@@ -109,7 +107,7 @@ class BrokerLink:
         self.reset()
         self._on_lost()
 
-    async def _call(self, request: Request[T]) -> T:
+    async def _call[T](self, request: Request[T]) -> T:
         """Repeat a request until it has an answer. The broker executes it only once."""
         while True:
             try:

@@ -1,7 +1,6 @@
 """Connect the table of permits to the runner's attempts and to the timers of its event loop."""
 
 from collections.abc import Callable
-from typing import TypeVar
 lazy import asyncio
 
 from fusee.base.logging import logger
@@ -10,8 +9,7 @@ lazy from fusee.engine.steps.step_task import StepTask
 lazy from fusee.executor.attempt import Attempt
 lazy from fusee.record.kinds import LimitRule
 
-T = TypeVar("T", bound=PermitTable[StepTask])
-type TableFactory = Callable[
+type TableFactory[T] = Callable[
     [Callable[[StepTask], None], Callable[[LimitRule, LimitRule], None]], T
 ]
 """Makes a table from its `on_grant` and `on_conflict`."""
@@ -42,7 +40,7 @@ class Limiter:
         self._timer_due_ns = 0
         self._is_closed = False
 
-    def replace_table(self, create: TableFactory[T]) -> T:
+    def replace_table[T: PermitTable[StepTask]](self, create: TableFactory[T]) -> T:
         """Use another kind of table, before any attempt has asked for permits."""
         self.table = table = create(self._granted, self._warn_of_conflict)
         return table

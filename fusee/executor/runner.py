@@ -45,13 +45,14 @@ from fusee.executor.attempt import (
 )
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.kept_slots import KeptSlots
-from fusee.executor.limiter import Limiter, T, TableFactory
+from fusee.executor.limiter import Limiter, TableFactory
 from fusee.executor.reporter import Reporter
 from fusee.executor.timeouts import TimeoutMonitor
 from fusee.io.host.wakeup import wake_loop
 from fusee.sdk.current import CURRENT, CancelReason
 lazy from fusee.api.requests import Caller
 lazy from fusee.engine.core import Core
+lazy from fusee.engine.steps.permits import PermitTable
 lazy from fusee.engine.steps.step_task import StepTask
 lazy from fusee.executor.at_most_once import BeginningAttempts
 lazy from fusee.executor.database_slots import DatabaseSlots, Slots
@@ -181,7 +182,7 @@ class StepRunner:
         """Return whether interceptors run around each function."""
         return self._interceptors is not None
 
-    def replace_permits(self, create: TableFactory[T]) -> T:
+    def replace_permits[T: PermitTable[StepTask]](self, create: TableFactory[T]) -> T:
         """Use another table of permits from the start: a worker's is on its server (SV-11)."""
         self.permits = table = self._limiter.replace_table(create)
         self._core.replace_permits(table)

@@ -7,13 +7,11 @@ some drivers wait for ever. So the relay abandons such a call, and goes on in a 
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextvars import Context
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.integrations.connection import Driver, run_inline
 from fusee.io.host.wakeup import wake_loop
 lazy from fusee.io.host.environment import Environment, Threads
-
-T = TypeVar("T")
 
 ABANDONED_MAX = 32
 """While so many abandoned calls have not returned, no further call is made."""
@@ -31,7 +29,7 @@ class DatabaseCalls:
         self._unfinished: set[object] = set()
         """The tasks, or a token for each call in a thread."""
 
-    async def __call__(self, work: Callable[..., Coroutine[Any, Any, T]], /, *args: Any) -> T:
+    async def __call__[T](self, work: Callable[..., Coroutine[Any, Any, T]], /, *args: Any) -> T:
         """Return what `work(*args)` returns. Raises `TimeoutError`."""
         async with self._turn:
             if len(self._unfinished) >= ABANDONED_MAX:
@@ -44,7 +42,7 @@ class DatabaseCalls:
             self._threads.close()
             self._threads = None
 
-    async def _call(self, work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
+    async def _call[T](self, work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
         is_async = self._driver.is_async
         call = self._in_task(work(*args)) if is_async else self._in_thread(work, *args)
         try:
@@ -61,14 +59,14 @@ class DatabaseCalls:
         self.close()
         raise TimeoutError(f"the database has not answered for {self._limit_s:g} s")
 
-    def _in_task(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
+    def _in_task[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         task = asyncio.create_task(work)
         self._unfinished.add(task)
         task.add_done_callback(self._unfinished.discard)
         task.add_done_callback(_retrieve_error)
         return task
 
-    def _in_thread(
+    def _in_thread[T](
         self, work: Callable[..., Coroutine[Any, Any, T]], *args: Any
     ) -> asyncio.Future[T]:
         loop = asyncio.get_running_loop()

@@ -11,7 +11,7 @@ import sqlite3
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
-from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
+from typing import Any, Concatenate, Unpack, cast, overload
 
 import sqlalchemy as sa
 from sqlalchemy import exc
@@ -45,9 +45,6 @@ lazy from fusee.sdk.workflow import Workflow
 
 __all__ = ["Database", "Relay", "metadata"]
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 metadata = sa.MetaData()
 """Fusee's two tables. Add it to Alembic's `target_metadata`, or call its `create_all`."""
@@ -125,9 +122,9 @@ class Database(BaseDatabase):
         super().__init__(self._driver, key, outbox, interceptors)
 
     @overload
-    def step(self, function: Callable[Concatenate[Any, P], R], /) -> Callable[P, R]: ...
+    def step[**P, R](self, function: Callable[Concatenate[Any, P], R], /) -> Callable[P, R]: ...
     @overload
-    def step(
+    def step[**P, R](
         self, /, **options: Unpack[StepOptions]
     ) -> Callable[[Callable[Concatenate[Any, P], R]], Callable[P, R]]: ...
     def step(self, function: Any = None, /, **options: Any) -> Any:
@@ -146,7 +143,7 @@ class Database(BaseDatabase):
         return self._step(function, options, takes_session=True)
 
     @overload
-    def start(
+    def start[**P](
         self,
         session: Session | sa.Connection,
         workflow: Workflow[P, Any],
@@ -156,7 +153,7 @@ class Database(BaseDatabase):
         **kwargs: P.kwargs,
     ) -> None: ...
     @overload
-    def start(
+    def start[**P](
         self,
         session: AsyncSession | AsyncConnection,
         workflow: Workflow[P, Any],
@@ -186,7 +183,7 @@ class Database(BaseDatabase):
         return self._add(session, self._start_request(workflow, workflow_id, args, kwargs))
 
     @overload
-    def signal(
+    def signal[T](
         self,
         session: Session | sa.Connection,
         workflow_id: str,
@@ -197,7 +194,7 @@ class Database(BaseDatabase):
         signal_id: str | None = None,
     ) -> None: ...
     @overload
-    def signal(
+    def signal[T](
         self,
         session: AsyncSession | AsyncConnection,
         workflow_id: str,

@@ -9,7 +9,7 @@ after every turn and holds the run.
 """
 
 from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import cast
 
 import msgspec
 
@@ -87,7 +87,6 @@ Mismatch = FuseeError | DamagedJournal | FullReplayNeeded | DiagnosticHold | Slo
 """Why the engine must discard a turn."""
 USUAL_LIMITS = JournalLimits()
 _STEP = OpKind.STEP
-ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
 class Machine:
@@ -422,7 +421,7 @@ class Machine:
         )
         return False
 
-    def record_immediate(self, record: ImmediateT) -> ImmediateT | None:
+    def record_immediate[ImmediateT: Immediate](self, record: ImmediateT) -> ImmediateT | None:
         """Record an operation that completes at its call.
 
         `record` must have `next_position` if it is a read of the time, and otherwise `next_call`.

@@ -1,12 +1,10 @@
 """Scan the records of a long journal in pieces, between which other work can run (BG-7)."""
 
 from collections.abc import Generator, Iterator, Sequence
-from typing import TypeVar
 
 from fusee.record.kinds import AnyRecord, Completed, Scheduled
 
-T = TypeVar("T")
-Scan = Generator[None, None, T]
+type Scan[T] = Generator[None, None, T]
 """A computation that yields after each piece, and returns its result."""
 
 PIECE_RECORDS_MAX = 64

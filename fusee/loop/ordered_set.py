@@ -7,12 +7,10 @@ hash, which is also repeatable for the tasks and futures of a run.
 
 from collections.abc import Iterable, Iterator
 from itertools import chain
-from typing import Any, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, cast
 
 
-class OrderedSet(set[T]):
+class OrderedSet[T](set[T]):
     """A set that remembers the order in which its members were added."""
 
     __slots__ = ("_order",)

@@ -15,11 +15,9 @@ catches.
 import asyncio
 from collections.abc import Coroutine
 from contextvars import Context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 lazy from fusee.loop.workflow_loop import WorkflowLoop
-
-T = TypeVar("T")
 
 _future_init: Any = asyncio.Future.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 """Called directly, because `super().__init__` would add about 0.1 µs to each future."""
@@ -30,7 +28,7 @@ set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnkno
 """The engine completes tasks and operations with these, because their own methods raise."""
 
 
-class WorkflowFuture(asyncio.Future[T]):
+class WorkflowFuture[T](asyncio.Future[T]):
     """A future of a run."""
 
     __slots__ = ("number",)
@@ -51,7 +49,7 @@ class WorkflowFuture(asyncio.Future[T]):
 
 if TYPE_CHECKING:
 
-    class _PassesAsCoroutine(WorkflowFuture[T], Coroutine[Any, Any, T]):
+    class _PassesAsCoroutine[T](WorkflowFuture[T], Coroutine[Any, Any, T]):
         """Only type checkers see this, because `asyncio.wait` refuses real coroutines."""
 
         def send(self, value: Any, /) -> Any: ...
@@ -61,7 +59,7 @@ else:
     _PassesAsCoroutine = WorkflowFuture
 
 
-class OperationFuture(_PassesAsCoroutine[T]):
+class OperationFuture[T](_PassesAsCoroutine[T]):
     """The future of an operation. Unlike other futures, it may be passed to `create_task`."""
 
     __slots__ = ("name",)
@@ -113,7 +111,7 @@ class SuspendedFuture(WorkflowFuture[Any]):
         """Accept a name, as a task does, and ignore it."""
 
 
-class WorkflowTask(asyncio.Task[T]):
+class WorkflowTask[T](asyncio.Task[T]):
     """A task of a run. Its default name counts within the run, not within the process."""
 
     __slots__ = ("number",)

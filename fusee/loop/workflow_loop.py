@@ -23,7 +23,7 @@ from collections.abc import Callable, Coroutine, Sized
 from contextvars import Context, copy_context
 from functools import cached_property
 from types import AsyncGeneratorType
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
@@ -38,8 +38,6 @@ from fusee.loop.tasks import OperationFuture, SuspendedFuture, WorkflowFuture, W
 from fusee.values.failure.recorded import repr_of
 lazy from fusee.loop.host import LoopHost
 lazy from fusee.loop.races import Referee
-
-T = TypeVar("T")
 
 _TASKS_PRUNE_FIRST = 16
 _ERRORS_MAX = 100
@@ -280,7 +278,7 @@ class WorkflowLoop(IllegalCalls):
         """Return a future that hashes by its number in the run."""
         return WorkflowFuture(self)
 
-    def create_task(
+    def create_task[T](
         self,
         coro: Coroutine[Any, Any, T],
         *,

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import TypeVar
 lazy from pathlib import Path
 
 import msgspec
@@ -35,8 +34,6 @@ lazy from fusee.io.disk.file_device import FileDevice
 lazy from fusee.log.batch import Batch
 lazy from fusee.log.recovery.log_end import LogEnd
 lazy from fusee.record.encryption.cipher import Cipher
-
-T = TypeVar("T")
 
 
 class OfflineRuns(msgspec.Struct, frozen=True):
@@ -66,7 +63,7 @@ class OfflineDirectory:
         self._cipher = cipher
         self._runs: OfflineRuns | None = None
 
-    def ask(self, ask: Callable[[OfflineRuns], T]) -> T:
+    def ask[T](self, ask: Callable[[OfflineRuns], T]) -> T:
         """Return the result of `ask`, which is called again if it finds the store damaged.
 
         Raises the errors of `read_runs`, and `RunStoreDamaged` if the log cannot rebuild the store.

@@ -7,7 +7,6 @@ upgrade. A file that is missing or damaged only makes the next check stricter.
 import os
 import threading
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 lazy from pathlib import Path
 
 import msgspec
@@ -19,7 +18,6 @@ from fusee.io.disk.directory import SERVED_FILE
 from fusee.io.disk.durable_files import create_file
 lazy from fusee.io.host.environment import BackgroundJob, Environment
 
-T = TypeVar("T")
 LOGGER = logger("fusee")
 ACCEPTED_FILE = "accepted-builds.json"
 ACCEPTED_US = 3_600_000_000
@@ -103,7 +101,7 @@ class DeployFiles:
             finally:
                 os.close(dir_fd)
 
-    def _read(self, name: str, kind: type[T]) -> T | None:
+    def _read[T](self, name: str, kind: type[T]) -> T | None:
         if self._directory is None:
             return None
         try:

@@ -1,7 +1,7 @@
 """Answer the requests of the `fusee` command."""
 
 import os
-from typing import TypeVar, cast
+from typing import cast
 
 from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import (
@@ -32,8 +32,6 @@ lazy from fusee.client.code_types import code_types
 lazy from fusee.record.encryption.cipher import Cipher
 lazy from fusee.runtime.lifecycle import Runtime
 lazy from fusee.runtime.store_sync.upkeep import StoreUpkeep
-
-R = TypeVar("R")
 
 
 class OwnerTarget:
@@ -154,7 +152,7 @@ class OwnerTarget:
         """See `Caller.format_level`."""
         return self._runtime.client.format_level
 
-    async def call(self, request: Request[R]) -> R:
+    async def call[R](self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
         sent = cast("object", request)  # Narrowing `request` itself would lose its result type.
         if isinstance(sent, StartRequest):

@@ -11,15 +11,12 @@ only when there is something to do: `wake` schedules it once.
 import asyncio
 from asyncio import _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections.abc import Callable, Sized
-from typing import TypeVarTuple
 
 from fusee.engine.ops.step import start_attempt
 from fusee.loop.asyncgens import AsyncgenHooks
 lazy from fusee.base.clock import Clock
 lazy from fusee.engine.scheduler import RunScheduler
 lazy from fusee.runtime.engine_node import EngineNode
-
-Args = TypeVarTuple("Args")
 
 WRITE_TURNS = 8
 """An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
@@ -119,7 +116,7 @@ class Pump:
             self._wakeup.is_awake = True
             self._loop.call_soon(self._run)
 
-    def run_after(self, callback: Callable[[*Args], None], *args: *Args) -> None:
+    def run_after[*Args](self, callback: Callable[[*Args], None], *args: *Args) -> None:
         """Call `callback`, which reports commits from another thread, and iterate right away.
 
         This saves a chain of steps one pass through the event loop for each commit. If the commits
@@ -158,7 +155,7 @@ class Pump:
         self._hooks.ensure()
         self.guarded(work)
 
-    def guarded(self, work: Callable[[*Args], None], *args: *Args) -> None:
+    def guarded[*Args](self, work: Callable[[*Args], None], *args: *Args) -> None:
         """Call `work`, and stop the engine if it raises."""
         try:
             if self._core.meter is None:

@@ -12,7 +12,7 @@ from contextvars import Context as VarContext
 from dataclasses import dataclass
 from functools import cached_property, partial
 from traceback import format_tb
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 lazy from contextlib import AbstractContextManager
 
 from fusee.api.run_options import decode_headers, read_only_headers
@@ -26,7 +26,6 @@ from fusee.values.failure.recorded import repr_of
 lazy from fusee.engine.runs.run_state import RunState
 lazy from fusee.journal.machine import Machine
 
-T = TypeVar("T")
 _Method = Literal["start", "run", "step"]
 LOGGER = logger("fusee")
 
@@ -102,7 +101,7 @@ class Interceptor:
         return None
 
 
-class _Block(Generic[T]):
+class _Block[T]:
     """The nested blocks that one method of several interceptors returns, the first outermost."""
 
     def __init__(self, interceptors: Sequence[Interceptor], method: _Method, argument: T) -> None:

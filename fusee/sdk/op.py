@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import Context as VarContext
 from contextvars import copy_context
-from typing import Any, Protocol, Self, TypeVar, cast
+from typing import Any, Protocol, Self, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.run_rules import NEWEST_RULES, RunRules, call_at_level
@@ -26,8 +26,6 @@ from fusee.values.codec.payload import Codec
 from fusee.values.codec.plan import JsonSource
 lazy from fusee.engine.runs.run_state import RunState
 
-T = TypeVar("T")
-
 _future_init = cast("Any", Future).__init__
 STEP = OpKind.STEP
 _FAILURE, _TIMED_OUT = Outcome.FAILURE, Outcome.TIMED_OUT
@@ -35,7 +33,7 @@ _FAILURE, _TIMED_OUT = Outcome.FAILURE, Outcome.TIMED_OUT
 REVIEWS_MAX = 64
 """A replay stops looking for a changed class after this many results of one step in a row."""
 
-NO_DEFAULT: Any = object()
+NO_DEFAULT = sentinel("NO_DEFAULT")
 """Marks a wait without a default, whose timeout raises `TimeoutError`."""
 
 
@@ -55,7 +53,7 @@ class OpOwner(PythonReceiver, Protocol):
         ...
 
 
-class Op(OperationFuture[T]):
+class Op[T](OperationFuture[T]):
     """The handle of a step, a sleep, a wait or a message.
 
     It is an `asyncio.Future`, so `await`, `gather`, `wait` and `shield` accept it. So do
@@ -250,7 +248,7 @@ class Op(OperationFuture[T]):
         return False, reviewed
 
 
-class WaitOp(Op[T]):
+class WaitOp[T](Op[T]):
     """A wait for a signal. The signal is listed in `unseen` until the code reads it (CN-8)."""
 
     __slots__ = ("signal_number", "unseen")
@@ -308,7 +306,7 @@ class WaitOp(Op[T]):
         return super().__await__()
 
 
-class StepOp(Op[T]):
+class StepOp[T](Op[T]):
     """An operation that runs a step function."""
 
     __slots__ = (

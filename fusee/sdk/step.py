@@ -33,7 +33,6 @@ from fusee.values.codec.signature import (
     step_signature,
 )
 
-F = TypeVar("F", bound=Callable[..., Any])
 Input = TypeVar("Input")
 Result = TypeVar("Result")
 
@@ -145,7 +144,7 @@ def positive_seconds(option: str, duration: Duration | None) -> float | None:
 @overload
 def step[F: Callable[..., Any]](fn: F, /) -> F: ...
 @overload
-def step(
+def step[F: Callable[..., Any]](
     *,
     name: str | None = None,
     retry: Retry | None = None,

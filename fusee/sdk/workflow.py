@@ -30,14 +30,13 @@ from fusee.values.main_module import workflow_modules
 lazy from fusee.sdk.queues import Queue
 
 P = ParamSpec("P")
-R = TypeVar("R")
 R_co = TypeVar("R_co", covariant=True)
 
 Retention = str | timedelta | float | None
 RETENTION_S_MIN = 60
 """The shortest retention. A replica retries a start for half a minute, and only a run that is kept
 can answer that retry (ID-2)."""
-WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
+type WorkflowFunction[**P, R] = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 
 
 class Workflow(Generic[P, R_co]):
@@ -110,7 +109,7 @@ class _ListOfObjects(Protocol):
     """
 
     def __iter__(self) -> Iterator[Any]: ...
-    def append(self, item: R, /) -> None: ...  # pyright: ignore[reportInvalidTypeVarUse]
+    def append[R](self, item: R, /) -> None: ...  # pyright: ignore[reportInvalidTypeVarUse]
 
 
 Workflows = Iterable[Workflow[Any, Any]] | _ListOfObjects
@@ -169,7 +168,7 @@ def _first_of(
 @overload
 def workflow[**P, R](fn: WorkflowFunction[P, R], /) -> Workflow[P, R]: ...
 @overload
-def workflow(
+def workflow[**P, R](
     *,
     name: str | None = None,
     version: str = "1",

@@ -3,7 +3,7 @@
 Where an engine would begin to replay its runs, a server begins to take workers instead.
 """
 
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.base.ids import OpNumber
 from fusee.client.retries import RetryingCaller
@@ -20,9 +20,6 @@ lazy from fusee.runtime.parts import EngineParts
 lazy from fusee.server.coordinator import Coordinator
 lazy from fusee.wire.calls import StepOutcome
 
-T = TypeVar("T")
-
-
 # ---------------------------------------------------------------- alone
 
 
@@ -32,7 +29,7 @@ class _StandaloneRouter(RetryingCaller):
     def _executes(self, request: Request[Any]) -> bool:
         return True
 
-    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+    async def _forward[T](self, request: Request[T], until_s: float | None) -> T:
         raise AssertionError("a standalone server executes every request itself")
 
     def _no_answer(self, identity: str) -> EngineError:

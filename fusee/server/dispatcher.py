@@ -7,7 +7,7 @@ worker. If the shard is vacant, it also records the requests that control a run 
 
 import asyncio
 from collections.abc import Coroutine
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -36,8 +36,6 @@ lazy from fusee.engine.command_types import ControlResult
 lazy from fusee.engine.stored_calls import StoredCallInfo
 lazy from fusee.server.coordinator import Coordinator
 lazy from fusee.server.stored_calls import StoredCalls
-
-T = TypeVar("T")
 
 NO_WORKER_TRIES = 3
 """How often a request with a time limit queues while no worker is connected; 2 s each time."""
@@ -82,7 +80,7 @@ class ServerHandlers:
         local.register(requests.ListFleetsRequest, self._list_fleets)
         local.register(requests.ChangeFleetRequest, self._change_fleet)
 
-    def _route(self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
+    def _route[T](self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         workflow_id = request.routing_id
         if workflow_id is None:
             return handler(request)
@@ -95,7 +93,9 @@ class ServerHandlers:
             raise NotPrimary("this server is not the primary")
         return reign
 
-    async def _call_owner(self, workflow_id: str, request: requests.Request[T], read: Handler) -> T:
+    async def _call_owner[T](
+        self, workflow_id: str, request: requests.Request[T], read: Handler
+    ) -> T:
         """Send a request to the owner of its ID. `read` answers it from the server's own table."""
         if has_marker(self._core) and not self._is_end_without_data(request):
             request = without_key(request)  # The server must not see user data (EN-6).

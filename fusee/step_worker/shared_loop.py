@@ -15,13 +15,10 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from fusee.sdk.current import CURRENT
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 THREADS_PER_SLOT = min(32, (os.cpu_count() or 1) + 4)
 """As many as asyncio gives to a whole program. They start on demand."""
@@ -46,7 +43,7 @@ class _Threads(ThreadPoolExecutor):
         super().__init__(count, "fusee-work-thread")
         self._calls = calls
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """See `Executor.submit`."""
         if (step := CURRENT.get(None)) is None:
             return super().submit(fn, *args, **kwargs)

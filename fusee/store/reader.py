@@ -7,7 +7,7 @@ reader has its own connection, so a look-up never waits for a transaction. Resul
 
 import sqlite3
 from collections.abc import Callable, Container, Sequence
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -38,8 +38,6 @@ lazy from fusee.store.items import ItemReader
 type Prefetched = dict[tuple[str, int], tuple[RunRow, StoredRun]]
 """By ID and ordinal, a run with the row that it had when it was read."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _NEWEST = "SELECT * FROM runs WHERE id = ? ORDER BY ordinal DESC LIMIT 1"
 _ONE = "SELECT * FROM runs WHERE id = ? AND ordinal = ?"
@@ -388,7 +386,7 @@ class Reader:
         self._on_damage()
         return RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
 
-    def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def _read[**P, T](self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call `read`, and record any damage that it finds."""
         self.check_trusted()
         try:

@@ -7,14 +7,13 @@ module unless there is a provider.
 
 import sys
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from fusee.base.logging import logger
 lazy from fusee.api.requests import Request
 
 type Send = Callable[[Request[Any]], Awaitable[Any]]
 
-R = TypeVar("R")
 LOGGER = logger("fusee")
 
 
@@ -22,7 +21,7 @@ LOGGER = logger("fusee")
 class Tracing(Protocol):
     """The `Caller` of an engine that has a provider."""
 
-    def call_through(self, send: Send, request: Request[R]) -> Awaitable[R]:
+    def call_through[R](self, send: Send, request: Request[R]) -> Awaitable[R]:
         """Trace a request as `call` does, but have `send` execute it."""
         ...
 

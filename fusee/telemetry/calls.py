@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 from opentelemetry import propagate, trace
@@ -12,8 +12,6 @@ from fusee.base.version import __version__
 from fusee.telemetry.incoming import bounded
 lazy from fusee.telemetry import Send
 lazy from fusee.wire.calls import StartReply
-
-R = TypeVar("R")
 
 
 class TracingCaller:
@@ -32,12 +30,12 @@ class TracingCaller:
         """See `Caller.format_level`."""
         return self._inner.format_level
 
-    def call(self, request: Request[R]) -> Awaitable[R]:
+    def call[R](self, request: Request[R]) -> Awaitable[R]:
         """Execute a request, inside a span if it is a start or a signal."""
         handler = self._handlers.get(type(request))
         return self._inner.call(request) if handler is None else handler(self._inner.call, request)
 
-    def call_through(self, send: Send, request: Request[R]) -> Awaitable[R]:
+    def call_through[R](self, send: Send, request: Request[R]) -> Awaitable[R]:
         """See `Tracing.call_through`."""
         handler = self._handlers.get(type(request))
         return send(request) if handler is None else handler(send, request)

@@ -10,15 +10,12 @@ A function that the scenario runs with `asyncio.to_thread`, such as a view, may 
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections.abc import Awaitable, Callable
 from contextvars import Context
-from typing import TypeVar
 
 from fusee.sdk.current import CURRENT
 from fusee.testing.cold_process import ColdRegistry
 from fusee.testing.guard import not_simulated
 from fusee.testing.world.device import PowerLost
 lazy from fusee.testing.world.world import World
-
-T = TypeVar("T")
 
 WAIT_S_MAX = 5
 """How long a synchronous step may wait for one call, in virtual time."""
@@ -36,7 +33,7 @@ class SimBridge:
 
     close = open
 
-    def call(self, function: Callable[[], Awaitable[T]]) -> T:
+    def call[T](self, function: Callable[[], Awaitable[T]]) -> T:
         """Call and await a function on the caller's own loop, and return its result."""
         world, process = self._world, self._world.process
 

@@ -11,7 +11,7 @@ the step makes a new call when it runs again.
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -42,9 +42,6 @@ lazy from fusee.record.kinds import Closed
 lazy from fusee.sdk.interceptors import InterceptorChain
 lazy from fusee.testing.world.world import World
 lazy from fusee.wire.calls import StartMessage
-
-R = TypeVar("R")
-T = TypeVar("T")
 
 
 def check_outside(world: World, what: str) -> None:
@@ -97,7 +94,7 @@ class SimEngine(EngineCalls):
         """Check the arguments of `Engine.serve`. The simulator runs all steps of pools itself."""
         check_serving(Serving(pools, steps_by_name(steps), slots, own_loop), ())
 
-    async def _start(
+    async def _start[R](
         self,
         workflow: Workflow[Any, R],
         workflow_id: str,
@@ -195,7 +192,7 @@ class SimClient:
         """See `Caller.format_level`."""
         return NEWEST_LEVEL
 
-    async def call(self, request: Request[T]) -> T:
+    async def call[T](self, request: Request[T]) -> T:
         """Execute a request. For the scenario, retry it after each process crash."""
         world = self._world
         own = _own_engine(world, "a method of a run handle")
@@ -213,10 +210,10 @@ class SimClient:
             request = request.for_first_attempt(world.random.randbytes).for_retry()
         return await self._ask(lambda: request)
 
-    def _send(self, engine: Engine, request: Request[T]) -> Awaitable[T]:
+    def _send[T](self, engine: Engine, request: Request[T]) -> Awaitable[T]:
         return engine.runtime.client.call(request)
 
-    async def _ask(self, request: Callable[[], Request[T]]) -> T:
+    async def _ask[T](self, request: Callable[[], Request[T]]) -> T:
         newest: int | None = None
 
         def send(engine: Engine) -> Awaitable[T]:

@@ -34,7 +34,7 @@ lazy from fusee.io.host.thread_pool import OnResult
 lazy from fusee.sdk.interceptors import Interceptor, InterceptorChain
 
 Call = tuple[tuple[Any, ...], dict[str, Any]]
-_MISSING: Any = object()
+_MISSING = sentinel("_MISSING")
 
 
 class ColdImporter:

@@ -4,14 +4,13 @@ import functools
 import inspect
 import os
 from collections.abc import Callable
-from typing import Any, ParamSpec
+from typing import Any
 
 from fusee.base.exceptions import add_note
 from fusee.testing import seed_options
 from fusee.testing.world.seeds import number
 from fusee.values.codec.signature import signature_of
 
-P = ParamSpec("P")
 _SEED_BITS = 32
 """Keeps seeds short enough to type."""
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, ParamSpec, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import to_us
@@ -48,9 +48,7 @@ EVICTED_TURNS = 50
 SIZES = SegmentSizes(SMALL.first_bytes, FRAME_BYTES_MAX + MIB)
 """Most scenarios need only the first segment. Later ones fit any frame, as on a real disk."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-P = ParamSpec("P")
-R = TypeVar("R")
-Scenario = Callable[["Simulator"], Coroutine[Any, Any, R]]
+type Scenario[R] = Callable[[Simulator], Coroutine[Any, Any, R]]
 
 
 class Simulator:
@@ -153,7 +151,7 @@ class Simulator:
         return registry
 
     @overload
-    def stub(
+    def stub[**P, R](
         self,
         step: Workflow[P, R],
         function: Callable[P, R] | Callable[P, Awaitable[R]],
@@ -161,7 +159,7 @@ class Simulator:
         varies: bool = False,
     ) -> Stub: ...
     @overload
-    def stub(
+    def stub[**P, R](
         self,
         step: Callable[P, Awaitable[R]],
         function: Callable[P, R] | Callable[P, Awaitable[R]],
@@ -169,7 +167,7 @@ class Simulator:
         varies: bool = False,
     ) -> Stub: ...
     @overload
-    def stub(
+    def stub[**P, R](
         self, step: Callable[P, R], function: Callable[P, R], *, varies: bool = False
     ) -> Stub: ...
     def stub(
@@ -290,7 +288,7 @@ class Simulator:
 
     # ------------------------------------------------------------ running
 
-    def run(self, scenario: Scenario[R]) -> R:
+    def run[R](self, scenario: Scenario[R]) -> R:
         """Run a scenario to its end, then close the engine. A simulator can run only once.
 
         After the scenario has ended, no more faults are injected, and the remaining work gets a
@@ -335,7 +333,7 @@ class Simulator:
             raise end.error
         return cast("R", result)
 
-    def _lived(self, scenario: Scenario[R]) -> tuple[R | None, _ScenarioEnd]:
+    def _lived[R](self, scenario: Scenario[R]) -> tuple[R | None, _ScenarioEnd]:
         """Run a scenario and tear the simulation down. The guard stays on while code unwinds."""
         world = self.world
         result: R | None = None

@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, cast
 
 from msgspec.structs import replace
 
@@ -31,8 +31,6 @@ lazy from fusee.io.net.tls import Tls
 lazy from fusee.runtime.backends.standalone import OpenProgress
 lazy from fusee.runtime.lifecycle import Runtime
 lazy from fusee.wire.calls import StepPollReply
-
-R = TypeVar("R")
 
 _STEP_KEY_NEEDED = (
     "the data of steps is encrypted here; give the step worker the key (fusee work --key-file), or"
@@ -120,7 +118,7 @@ class EngineTarget:
 
         return await self.run_on_engine(info)
 
-    async def call(self, request: Request[R]) -> R:
+    async def call[R](self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
         if ACTOR.get() is not None:
             request = attributed(request)
@@ -166,7 +164,7 @@ class EngineTarget:
         calls = [(token, decrypted(cipher, "call", token, call)) for token, call in reply.calls]
         return replace(reply, calls=calls)
 
-    async def run_on_engine(self, function: Callable[[Runtime], Awaitable[R]]) -> R:
+    async def run_on_engine[R](self, function: Callable[[Runtime], Awaitable[R]]) -> R:
         """Await a function on the engine's loop. Raises `EngineStopped` if it takes no calls."""
         runtime = self._runtime()
 

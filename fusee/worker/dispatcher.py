@@ -4,7 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -31,8 +31,6 @@ lazy from fusee.api.code_types import CodeTypes
 lazy from fusee.client.code_types import code_types
 lazy from fusee.sdk.registry import Registry
 lazy from fusee.worker.commit_log import RemoteCommitLog
-
-T = TypeVar("T")
 
 
 class WorkerHandlers:
@@ -81,7 +79,7 @@ class WorkerHandlers:
             scopes.pop(scope, None)
         raise NotPrimary(NOT_OWNED)
 
-    async def with_runs(self, work: Callable[[], T]) -> T:
+    async def with_runs[T](self, work: Callable[[], T]) -> T:
         """Call `work`, and call it again each time that a look-up that it missed is answered."""
         while True:
             try:

@@ -3,7 +3,6 @@
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import count
-from typing import TypeVar
 
 from fusee.base.limits import LIMIT_NAMES_MAX, PERMIT_REQUESTS_MAX
 from fusee.engine.steps.permits import LimitInfo, LimitUse, PermitTable, key_digest
@@ -17,10 +16,8 @@ from fusee.wire.worker_messages import (
 )
 lazy from fusee.record.kinds import LimitRule
 
-W = TypeVar("W")
 
-
-class RemotePermits(PermitTable[W]):
+class RemotePermits[W](PermitTable[W]):
     """A worker's table. It keeps the definitions of limits, and leaves the counts to the server.
 
     `send` drops a message if there is no session. `begin_session` makes up for that.

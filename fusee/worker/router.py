@@ -13,7 +13,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -55,8 +55,6 @@ from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Answer, Call, Forget, Retry
 lazy from fusee.client.local import LocalDispatcher
 lazy from fusee.worker.link import ServerLink
-
-T = TypeVar("T")
 
 LOGGER = logger("fusee")
 REQUEST_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 8 * KIB
@@ -153,7 +151,7 @@ class WorkerRouter(RetryingCaller):
         is_open = run is not None and run.closed_status is None
         return is_open and type(request) is ResultRequest and not request.is_next
 
-    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+    async def _forward[T](self, request: Request[T], until_s: float | None) -> T:
         if self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
         core, workflow_id = self._local.core, request.routing_id
@@ -259,11 +257,11 @@ class WorkerRouter(RetryingCaller):
 class ClientRouter(WorkerRouter):
     """The `Caller` of a client, which can have the server store a start or a signal (SQ-1)."""
 
-    def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
+    def call[T](self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """See `Caller.call`."""
         return self._store(request) if STORES.get() else super().call(request)
 
-    async def _store(self, request: Request[T]) -> T:
+    async def _store[T](self, request: Request[T]) -> T:
         if self._link.heartbeats is None:
             # Wait for a session: the server's state decides how the call is encoded and encrypted.
             await super().call(ListStoredCallsRequest(limit=1))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import TypeVar, get_args
+from typing import get_args
 
 import msgspec
 
@@ -29,8 +29,7 @@ from fusee.record.schedules import START_FAILED, STARTED, MissReason
 from fusee.vr.messages import AnyMessage
 lazy from fusee.admin.health.checks import Vitals
 
-T = TypeVar("T")
-Labelled = Mapping[tuple[str, ...], T]
+type Labelled[T] = Mapping[tuple[str, ...], T]
 """Maps label values to a sample."""
 _MESSAGE_TYPES: tuple[type, ...] = get_args(AnyMessage)
 

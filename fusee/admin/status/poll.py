@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from ipaddress import ip_address
-from typing import TypeVar
 
 import msgspec
 
@@ -35,8 +34,6 @@ from fusee.wire.admin_messages import (
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal, RefusalReason
-
-A = TypeVar("A", bound=Answer)
 
 MEMBER_S = 5.0
 """How long one replica may take by default, including the name look-up and the connection."""

@@ -9,7 +9,7 @@ A replica of an earlier release may report no progress. A group that has one nee
 
 import asyncio
 from collections.abc import Coroutine, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.replies import Reply
@@ -20,7 +20,6 @@ from fusee.cli.seed_options import is_on_command_line
 from fusee.wire.admin_messages import ReplicaCondition, StatusReply
 lazy from fusee.cli.target.group import GroupTarget
 
-T = TypeVar("T")
 STALL_S = 60.0
 """Without `--timeout`, a command waits this long after it has last seen the copy advance."""
 POLL_S = 1.0
@@ -66,7 +65,7 @@ class CopyWatch:
         """Return a deadline on the loop's clock, or a later one if a copy has advanced."""
         return max(deadline, self._until_s)
 
-    async def during(self, work: Coroutine[Any, Any, T]) -> T:
+    async def during[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Return the result of `work`, and poll the replicas meanwhile."""
         polling = asyncio.create_task(self._poll())
         try:

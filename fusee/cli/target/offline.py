@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 lazy from pathlib import Path
 
 from msgspec.structs import astuple, replace
@@ -32,8 +32,6 @@ lazy from fusee.engine.runs.run_table import RunTable
 lazy from fusee.engine.streams.read import MissingRun
 lazy from fusee.record.encryption.cipher import Cipher
 
-R = TypeVar("R")
-
 
 class OfflineCaller:
     """Answers from the files what they can answer, and opens a temporary engine for the rest.
@@ -53,7 +51,7 @@ class OfflineCaller:
         self.reports: tuple[str, ...] = ()
         """Warnings for the operator about the files that were last read."""
 
-    def call(self, request: requests.Request[R]) -> R:
+    def call[R](self, request: requests.Request[R]) -> R:
         """Execute a request that needs no workflow code. Raises the errors of an engine."""
         signalled, self._signalled = self._signalled, None
         if signalled is not None and signalled[0] == request:
@@ -61,7 +59,7 @@ class OfflineCaller:
         read = self._reader_of(request)
         return self.call_engine(request) if read is None else cast("R", self._read(read))
 
-    def call_engine(self, request: requests.Request[R]) -> R:
+    def call_engine[R](self, request: requests.Request[R]) -> R:
         """Execute a request that the files cannot answer."""
 
         async def send(engine: requests.Caller) -> R:
@@ -134,7 +132,7 @@ class OfflineCaller:
             case _:
                 return None
 
-    def _read(self, read: Callable[[OfflineRuns], R]) -> R:
+    def _read[R](self, read: Callable[[OfflineRuns], R]) -> R:
         superblock = read_superblock(self.directory)
         version = superblock.group_id, superblock.boot_count
         if version != self._version:

@@ -6,7 +6,6 @@ leave these runs out, and no client can name them.
 """
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
@@ -44,8 +43,6 @@ type HiddenRecord = (
     | RatesUsed
 )
 
-R = TypeVar("R", bound="HiddenRecord")
-
 
 class HiddenRuns:
     """Reads and writes hidden records, as `Core.hidden`. No metric counts them.
@@ -66,7 +63,7 @@ class HiddenRuns:
         """Return the ordinal of the last record of an ID, or 0."""
         return self._table.last_ordinal(hidden_id)
 
-    def latest(self, hidden_id: str, kind: type[R]) -> R | None:
+    def latest[R: HiddenRecord](self, hidden_id: str, kind: type[R]) -> R | None:
         """Return the last record of an ID."""
         return record_in(self._table.latest(hidden_id), kind)
 

@@ -6,7 +6,7 @@ import dataclasses
 import logging
 from collections.abc import Awaitable, Callable
 from contextvars import Context
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -27,8 +27,6 @@ lazy from fusee.embed.engine import Engine
 lazy from fusee.loop.handles import TimerHandle
 lazy from fusee.runtime.config import EngineConfig
 lazy from fusee.sdk.registry import Registry
-
-T = TypeVar("T")
 
 LONG_WAIT_S = 10.0
 """A call that would wait longer has no limit. Its caller would only ask again, for months."""
@@ -124,12 +122,12 @@ class WorldTarget(SimClient):
 
         return await self._world.call(info)
 
-    async def call(self, request: Request[T]) -> T:
+    async def call[T](self, request: Request[T]) -> T:
         """See `SimClient.call`."""
         asked: object = request
         if isinstance(asked, ResultRequest) and (asked.timeout_s or 0) > LONG_WAIT_S:
             request = replace(request, timeout_s=None)
         return await super().call(request if ACTOR.get() is None else attributed(request))
 
-    def _send(self, engine: Engine, request: Request[T]) -> Awaitable[T]:
+    def _send[T](self, engine: Engine, request: Request[T]) -> Awaitable[T]:
         return OwnerTarget(engine.runtime).call(request)

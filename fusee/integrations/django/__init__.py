@@ -8,7 +8,7 @@ import inspect
 import re
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import ExitStack, asynccontextmanager, suppress
-from typing import Any, ParamSpec, TypeVar, Unpack, cast, overload
+from typing import Any, Unpack, cast, overload
 
 from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
 
@@ -38,9 +38,6 @@ lazy from fusee.sdk.workflow import Workflow
 
 __all__ = ["Database", "Relay"]
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 _DECORATOR_CODE = transaction.atomic(lambda: None).__code__
 """The code of each function that a context manager returns when it is used as a decorator."""
@@ -78,9 +75,9 @@ class Database(BaseDatabase):
         self._using = using
 
     @overload
-    def step(self, function: Callable[P, R], /) -> Callable[P, R]: ...
+    def step[**P, R](self, function: Callable[P, R], /) -> Callable[P, R]: ...
     @overload
-    def step(
+    def step[**P, R](
         self, /, **options: Unpack[StepOptions]
     ) -> Callable[[Callable[P, R]], Callable[P, R]]: ...
     def step(self, function: Any = None, /, **options: Any) -> Any:
@@ -101,7 +98,7 @@ class Database(BaseDatabase):
         setattr(step, UNWRAP, functools.partial(_without_atomic, step, self._using))
         return step
 
-    def start(
+    def start[**P](
         self, workflow: Workflow[P, Any], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> None:
         """Start a run if the current transaction commits.
@@ -120,7 +117,7 @@ class Database(BaseDatabase):
         """
         self._add(self._start_request(workflow, workflow_id, args, kwargs))
 
-    def signal(
+    def signal[T](
         self,
         workflow_id: str,
         signal: SignalSender[T] | str,

@@ -21,7 +21,7 @@ from pydantic.fields import FieldInfo
 from fusee.integrations.fingerprints import is_record, record_fields
 
 CLASSES_MAX = 256
-MISSING: Any = object()
+MISSING = sentinel("MISSING")
 _SCALARS = frozenset({str, int, bool, float, bytes, type(None)})
 
 

@@ -8,7 +8,7 @@ import sys
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from pydantic_ai import AbstractToolset, AgentRunResult, RunContext, UserError, _utils, durable_exec
 from pydantic_ai.capabilities import AbstractCapability, RetryOnModelErrors, WrapRunHandler
@@ -39,7 +39,6 @@ from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
-Deps = TypeVar("Deps")
 AnyLimit = fusee.Limit | fusee.RateLimit
 
 register_types()
@@ -47,7 +46,7 @@ for _annotation in FIELD_TYPES.values():
     CODEC.prepare(_annotation)
 
 
-class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
+class FuseeDurability[Deps](durable_exec.BaseDurabilityCapability[Deps]):
     """Makes an agent durable: in a workflow, each model request and tool call becomes a step.
 
     Pass it in `Agent(capabilities=[...])`. Outside workflow code, the agent runs as without it.

@@ -44,7 +44,7 @@ from fusee.integrations.pydantic_ai.recorded_types import (
 )
 from fusee.integrations.pydantic_ai.values import CODEC
 
-_MISSING: Any = object()
+_MISSING = sentinel("_MISSING")
 _class_of: Callable[[object], Any] = type
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Literal, TypeVar, cast, get_args, overload
+from typing import Any, Literal, cast, get_args, overload
 
 import msgspec
 
@@ -41,9 +41,6 @@ lazy from fusee.sdk.activation import Activation
 lazy from fusee.sdk.queues import Queue, with_queue
 lazy from fusee.sdk.retry import Duration
 lazy from fusee.sdk.workflow import Workflow
-
-R = TypeVar("R")
-T = TypeVar("T")
 
 ClosePolicyName = Literal["terminate", "cancel", "abandon"]
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
@@ -127,7 +124,7 @@ class ChildOptions(msgspec.Struct, frozen=True):
 NO_CHILD_OPTIONS = ChildOptions()
 
 
-class Child(Op[R]):
+class Child[R](Op[R]):
     """The handle of a child workflow, as `ctx.child` returns it. Await it for the child's result.
 
     Awaiting it raises `WorkflowFailed`, `WorkflowCancelled`, `WorkflowTerminated` or
@@ -165,7 +162,7 @@ class Child(Op[R]):
     @overload
     def signal(self, signal: SignalSender[None], /) -> Op[None]: ...
     @overload
-    def signal(self, signal: SignalSender[T], value: T, /) -> Op[None]: ...
+    def signal[T](self, signal: SignalSender[T], value: T, /) -> Op[None]: ...
     @overload
     def signal(self, signal: str, value: Any = None, /) -> Op[None]: ...
     def signal(self, signal: SignalSender[Any] | str, value: Any = None, /) -> Op[None]:

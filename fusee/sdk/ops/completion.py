@@ -64,7 +64,7 @@ class Answer(msgspec.Struct, Generic[T], frozen=True):
 register_classes(Completion, where="Completion")  # For start functions without annotations.
 
 
-class CompletionOp(StepOp[T]):
+class CompletionOp[T](StepOp[T]):
     """A completion. The executor sees it as a call of its start function."""
 
     heartbeat_us = 0

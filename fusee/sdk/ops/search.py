@@ -163,7 +163,7 @@ class RunAttributes:
         self.recorded = attributes if is_same else changed(self.recorded, stored.changes)
         self.attributes = attributes
 
-    def read(self, key: SearchKey[T]) -> T | None:
+    def read[T: (str, list[str], int, float, bool, datetime)](self, key: SearchKey[T]) -> T | None:
         """Return the value of a key, or None. Raises `TypeError` if it has another type."""
         if not isinstance(key, SearchKey):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(f'get_search takes a key, such as SearchKey[str]("Name"), not {key!r}')

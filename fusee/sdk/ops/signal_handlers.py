@@ -41,7 +41,6 @@ lazy from fusee.sdk.activation import Activation
 lazy from fusee.sdk.messages import Signal
 
 T = TypeVar("T")
-R = TypeVar("R")
 _BUGS = frozenset(
     (
         *("NameError", "UnboundLocalError", "ImportError", "ModuleNotFoundError"),
@@ -61,10 +60,12 @@ class SignalDecorator(Generic[T]):
         self._signal = signal
 
     @overload
-    def __call__(self: SignalDecorator[None], handler: Callable[[], R], /) -> Callable[[], R]: ...
+    def __call__[R](
+        self: SignalDecorator[None], handler: Callable[[], R], /
+    ) -> Callable[[], R]: ...
     @overload
-    def __call__(self, handler: Callable[[T], R], /) -> Callable[[T], R]: ...
-    def __call__(self, handler: Callable[..., R], /) -> Callable[..., R]:
+    def __call__[R](self, handler: Callable[[T], R], /) -> Callable[[T], R]: ...
+    def __call__[R](self, handler: Callable[..., R], /) -> Callable[..., R]:
         """Register the handler, in place of any earlier one for the same signal."""
         self._handlers.register(self._signal, handler)
         return handler

@@ -5,7 +5,7 @@ survives continue-as-new.
 """
 
 from datetime import datetime, timedelta, timezone
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 import msgspec
 
@@ -13,8 +13,6 @@ from fusee.base.errors import PayloadTooLarge
 from fusee.record.schedules import SCHEDULE
 from fusee.values.codec.payload import codec_for
 lazy from fusee.engine.runs.run_state import RunState
-
-T = TypeVar("T")
 
 LAST_RESULT_BYTES_MAX = 16 * 1024
 """The largest result that is passed to the next run. Replays depend on this value (SC-3)."""
@@ -65,7 +63,7 @@ class ScheduledStart:
         self.last_failure = memo.last_failure
 
     @overload
-    def last_result(self, result_type: type[T], /) -> T | None: ...
+    def last_result[T](self, result_type: type[T], /) -> T | None: ...
     @overload
     def last_result(self, result_type: Any = ..., /) -> Any: ...
     def last_result(self, result_type: Any = Any, /) -> Any:

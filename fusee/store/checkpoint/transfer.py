@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import count
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from fusee.base.checksum import NO_HASH, hash128
 from fusee.base.copy_progress import CopyPhase, CopyProgress
@@ -28,7 +28,6 @@ lazy from fusee.store.database import Database
 lazy from fusee.store.location import DatabaseLocation
 lazy from fusee.store.stores import Stores
 
-T = TypeVar("T")
 LOGGER = logger("fusee")
 SPACE_CHECK_S = 1.0
 CHUNKS_MAX = (WIRE_FRAME_BYTES_MAX - KIB) // 18
@@ -140,7 +139,7 @@ class CheckpointTransfer:
         while self._snapshots:
             self._snapshots.popleft().connection.close()
 
-    def _counted(self, phase: CopyPhase, items: Iterable[T], total: int = 0) -> Iterator[T]:
+    def _counted[T](self, phase: CopyPhase, items: Iterable[T], total: int = 0) -> Iterator[T]:
         """Yield the items of a phase, and publish its progress. Raises `EngineStopped`."""
         for done, item in enumerate(items):
             if self._closed.is_set():

@@ -15,7 +15,7 @@ from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from types import AsyncGeneratorType, FunctionType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 lazy from concurrent.futures import Executor
 
 from fusee.loop.current_loop import RunningLoop
@@ -26,8 +26,6 @@ from fusee.testing.guard import not_simulated
 from fusee.testing.world.threads import off_loop
 lazy from fusee.loop.handles import CallbackHandle
 lazy from fusee.testing.world.scheduler import Event, Scheduler, Timetable
-
-T = TypeVar("T")
 
 ITERATION_US = 5
 CLOSES_MAX = 20
@@ -152,7 +150,7 @@ class HostLoop(WorkflowLoop):
         if self._soon and self._due is None and not self._is_over:
             self._due = self._scheduler.after(self._iteration_us, self._iterate)
 
-    def create_task(
+    def create_task[T](
         self,
         coro: Coroutine[Any, Any, T],
         *,
@@ -169,7 +167,7 @@ class HostLoop(WorkflowLoop):
             self.made.append(task)
         return task
 
-    def run_in_executor(  # type: ignore[override]
+    def run_in_executor[T](  # type: ignore[override]
         self, executor: Executor | None, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
         """Call a function in the next iteration, if the present step allows that."""

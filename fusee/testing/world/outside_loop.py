@@ -8,7 +8,7 @@ therefore stays reproducible, and the function uses the database connection of t
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor, ProcessPoolExecutor
 from contextvars import Context, copy_context
-from typing import Any, TypeVar
+from typing import Any
 lazy import asyncio
 
 from fusee.sdk.current import CURRENT
@@ -17,8 +17,6 @@ from fusee.testing.world.host_loop import ITERATION_US, HostLoop
 from fusee.testing.world.threads import off_loop
 lazy from fusee.loop.handles import CallbackHandle
 lazy from fusee.testing.world.scheduler import Scheduler
-
-T = TypeVar("T")
 
 
 class OutsideLoop(HostLoop):
@@ -40,7 +38,7 @@ class OutsideLoop(HostLoop):
         """Whether the caller, who has no running loop, is a function of `run_in_executor`."""
         return self._jobs > 0 and CURRENT.get(None) is None
 
-    def run_in_executor(  # type: ignore[override]
+    def run_in_executor[T](  # type: ignore[override]
         self, executor: Executor | None, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
         """Call a function soon, as a thread would. The executor is not used."""
@@ -66,7 +64,7 @@ class OutsideLoop(HostLoop):
         self._scheduler.after(ITERATION_US, run)
         return future
 
-    def block_on(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def block_on[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Inside a job, let the simulation go on until a coroutine has ended; return its task."""
         task = self.create_task(coroutine, context=copy_context())
         try:

@@ -12,7 +12,7 @@ import traceback
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.base.logging import detach
@@ -40,7 +40,6 @@ lazy from fusee.testing.world.host_loop import HostLoop
 lazy from fusee.testing.world.scheduler import Timetable
 lazy from fusee.testing.world.world import World
 
-T = TypeVar("T")
 Answer = tuple[Any, BaseException | None]
 
 import_late_modules()  # Or only a process's first simulation would read and import them (LI-1).
@@ -362,7 +361,7 @@ class Process:
 
     # ------------------------------------------------------------ calls from outside
 
-    def perform(
+    def perform[T](
         self,
         make: Callable[[Engine], Awaitable[T]],
         seen: Callable[[Process, T | None, BaseException | None], None],

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 lazy import asyncio
 
 from fusee.base.diagnostics.entry import Action
@@ -35,8 +35,6 @@ from fusee.testing.world.trace import Trace, moment
 lazy from fusee.embed.engine import Engine
 lazy from fusee.sdk.registry import Registry
 lazy from fusee.sdk.step import StepSpec
-
-T = TypeVar("T")
 
 EVENTS_MAX = 2_000_000
 LOG_LINES_KEPT = 200
@@ -167,7 +165,7 @@ class World:
         drift_us = (now_us - START_US) * self.settings.drift_ppm // 1_000_000
         return now_us + drift_us + self.wall_offset_us
 
-    def run(self, scenario: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, scenario: Coroutine[Any, Any, T]) -> T:
         """Run the simulation until a coroutine on the outside loop has finished."""
         task = self.outside.create_task(scenario)
         if self.process is None and not self._is_shut:
@@ -335,7 +333,7 @@ class World:
         self._waiting.append(future)
         return await future
 
-    async def attempt(
+    async def attempt[T](
         self,
         make: Callable[[Engine], Awaitable[T]],
         seen: Callable[[Process, T | None, BaseException | None], None],
@@ -356,7 +354,7 @@ class World:
         self.scheduler.after(self._latency_us(), ask)
         return await future
 
-    async def call(
+    async def call[T](
         self,
         make: Callable[[Engine], Awaitable[T]],
         seen: Callable[[Process, T | None, BaseException | None], None] | None = None,

@@ -31,7 +31,7 @@ from fusee.values.codec.scalars import write
 from fusee.values.codec.schema import plan_of
 from fusee.values.codec.tags import ANY
 
-_UNFIT: Any = object()
+_UNFIT = sentinel("_UNFIT")
 _Members = dict[str, Any]
 
 

@@ -55,7 +55,7 @@ from fusee.values.codec.tags import ANY, EXACT_ANY, KEY
 from fusee.values.codec.zones import zone_details
 
 Patch = dict[str, Any]
-_MISSING: Any = object()
+_MISSING = sentinel("_MISSING")
 _SEQUENCES = (list, tuple, deque)
 
 

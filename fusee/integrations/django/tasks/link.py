@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from django.apps import apps
 from msgspec.structs import replace
@@ -24,8 +24,6 @@ from fusee.integrations.outbox import Outbox, OutboxRequest, Row
 from fusee.io.host import fork
 from fusee.runtime.config import MEMORY, EngineConfig
 from fusee.runtime.config_loader import load_config
-
-R = TypeVar("R")
 
 ANSWER_S = 10.0
 """How long a request waits for the engine on this host."""
@@ -83,14 +81,14 @@ class Link:
         self._lock = threading.Lock()
         fork.call_in_child(self._forget_client)
 
-    def call(self, request: Request[R]) -> R:
+    def call[R](self, request: Request[R]) -> R:
         """Execute a request that changes nothing. Raises `RunNotFound` or `EngineError`."""
         if not is_server_url(self.config):
             return self._call_owner(request)
         client = self._open_client()
         return client._state.bridge.call(lambda: client._client().call(request))  # pyright: ignore[reportPrivateUsage]
 
-    def _call_owner(self, request: Request[R]) -> R:
+    def _call_owner[R](self, request: Request[R]) -> R:
         """Ask the process that has the directory open, as the `fusee` command does."""
         try:
             with OwnerClient.connect(Path(self.config.dir), ANSWER_S) as owner:
