@@ -2,6 +2,7 @@
 
 import pytest
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from tests.host.conftest import held
 from tests.host.driver import Continue, Failure, Program
 from tests.support.waiting import wait_until
@@ -175,6 +176,15 @@ class EarlierProgram(LoggingProgram):
         return True
 
 
+class LaterProgram(LoggingProgram):
+    """Today's SDK, on a host from which a test can remove a rule."""
+
+    arguments = (
+        "-c",
+        EarlierProgram.arguments[1].replace("install(6)", f"install({NEWEST_LEVEL})"),
+    )
+
+
 async def expense(ctx, mode):
     if mode != "waiting":
         approval = ctx.op("wait", name="approval", schema=0)
@@ -198,7 +208,7 @@ def test_a_signal_that_an_earlier_sdk_has_passed_over_satisfies_no_later_wait(op
             signal(mode, "expire")
     assert program.close() == 0
 
-    program = open_host([expense], dir=str(tmp_path), settings={"strict": False})
+    program = open_host([expense], LaterProgram, dir=str(tmp_path), settings={"strict": False})
     for mode in ("expired", "continues"):
         signal(mode, "ask%20again")
     wait_until(lambda: program.checks.count(("unknown key", True)) == 2)

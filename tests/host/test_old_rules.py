@@ -71,6 +71,7 @@ def test_a_run_that_continues_waits_for_the_step_of_a_handler(open_host, level, 
 
         if is_next:
             return None
+        await ctx.op("wait", name="listen")  # So the handler begins in a turn of the workflow.
         ctx.on("signal", "work", handle)
         ctx.on("query", "ping", lambda _: "pong")
         await ctx.op("wait", name="go")
@@ -79,7 +80,7 @@ def test_a_run_that_continues_waits_for_the_step_of_a_handler(open_host, level, 
     may_end = threading.Event()
     program = open_host([continues], at_level(level))
     program.start(continues, "a")
-    for name in ("work", "go"):
+    for name in ("work", "listen", "go"):
         program.call("POST", f"/runs/a/signals/{name}")
     program.ask("call", method="POST", path="/runs/a/queries/ping")  # It follows the last turn.
     may_end.set()

@@ -25,7 +25,8 @@ _start = start.start
 def install(level: int) -> None:
     """Lower the level in the first record of each run that a client starts."""
     if rule := os.environ.get(WITHOUT_RULE):
-        force_setattr(RULES[level], rule, True)
+        for rules in RULES.values():
+            force_setattr(rules, rule, True)
 
     def start_at_level(core, workflow_id, started, *args, **kwargs):
         if started.parent is None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.format_levels import FormatLevel
 from sim.levels import server
 from sim.levels.model.server import LEFT_OUT
 from sim.levels.server import Options

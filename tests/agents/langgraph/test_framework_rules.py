@@ -18,6 +18,7 @@ from tests.agents.langgraph.support import effects, workflow_of
 from tests.agents.langgraph.test_runs import EMPTY, asks_by_signal, result_of, waiting
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
+from tests.support.run_levels import started_at
 from tests.support.waiting import until
 
 
@@ -141,6 +142,16 @@ async def test_the_output_keeps_its_zones_and_tuples():
         return repr(output["slots"])
 
     assert await result_of(converse) == repr(slots)
+
+
+@in_loop
+async def test_the_output_of_an_older_run_stays_as_langgraph_stores_it():
+    async def converse(ctx):
+        output = await run_graph(ctx, sequence(Plan, a=lambda _: {"slots": (1, 2)}), {})
+        return repr(output["slots"])
+
+    with started_at(8):
+        assert await result_of(converse) == "[1, 2]"
 
 
 @in_loop

@@ -8,8 +8,15 @@ from uuid import UUID, uuid4
 import anyio
 import pytest
 
-from fusee import Context, Signal, workflow
-from fusee.record.kinds import SCHEDULED_SKIPPABLE, ErrorSeen, MapLimited, Scheduled, ValueRead
+from fusee import Context, Every, Signal, UpdateFailed, workflow
+from fusee.record.kinds import (
+    SCHEDULED_SKIPPABLE,
+    ErrorSeen,
+    MapLimited,
+    Patched,
+    Scheduled,
+    ValueRead,
+)
 from tests.embed.children.test_derived_ids import meeting, track
 from tests.embed.messages.test_bad_signals import account
 from tests.embed.replay.test_changed_handlers import with_changed_limit
@@ -30,7 +37,7 @@ def from_level(first):
     return has_rule
 
 
-from_3, from_6, from_7, from_9 = map(from_level, (3, 6, 7, 9))
+from_3, from_5, from_6, from_7, from_9 = map(from_level, (3, 5, 6, 7, 9))
 
 
 @dataclass
@@ -240,3 +247,35 @@ async def test_a_failed_step_of_a_handler_holds_the_run(from_9):
         await world.settle()
 
         assert bool((await run.describe()).held) == from_9
+
+
+@in_loop
+async def test_an_older_schedule_records_when_it_gains_the_lane_of_backfills(from_5):
+    async with opened(account) as world:
+        await world.engine.schedules.put("daily", Every("1d"), account, False)
+
+        assert bool(world.records(Patched)) != from_5
+
+
+@in_loop
+async def test_an_update_handler_may_not_continue_the_run_for_the_workflow(from_5):
+    @workflow
+    async def rolls(ctx: Context, is_first: bool) -> str:
+        following = []
+
+        @ctx.on_update("roll")
+        async def _roll() -> None:
+            following.append(ctx.continue_as_new(False))
+
+        if is_first:
+            await ctx.condition(lambda: following)
+        return following[0] if following else "the next run"
+
+    async with opened(rolls, strict=False) as world:
+        run = await world.engine.start(rolls, "r", True)
+        if from_5:
+            with pytest.raises(UpdateFailed, match="handler cannot call"):
+                await run.update("roll")
+        else:
+            await run.update("roll")
+            assert await run.result() == "the next run"
