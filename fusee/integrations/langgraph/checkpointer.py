@@ -19,6 +19,7 @@ from langgraph.errors import GraphRecursionError
 lazy from langchain_core.runnables import RunnableConfig
 lazy from langgraph.checkpoint.serde.base import SerializerProtocol
 
+from fusee.base.run_rules import RunRules, call_at_level
 from fusee.integrations.connection import run_inline
 from fusee.integrations.langgraph.entries import (
     Entry,
@@ -38,6 +39,8 @@ from fusee.integrations.langgraph.nodes import (
     pending_nodes,
 )
 from fusee.integrations.langgraph.patches import HEAD, ROOT, Key, Place, Thread, value_key
+from fusee.values.failure.decode import decode_failure
+from fusee.values.failure.encode import encode_failure
 lazy from fusee.integrations.langgraph.callbacks import Callbacks
 lazy from fusee.integrations.langgraph.drain import Drain
 lazy from fusee.integrations.langgraph.progress import Progress
@@ -68,6 +71,11 @@ def _keeps_state(namespace: str) -> bool:
     return namespace != ROOT and ":" not in namespace
 
 
+def _restored(channel: str, value: Any) -> Any:
+    """Return the value of a write, with an exception in place of a recorded failure."""
+    return decode_failure(value) if channel == ERROR and type(value) is bytes else value
+
+
 def _address(config: RunnableConfig, checkpoint_id: str) -> RunnableConfig:
     thread_id = config.get("configurable", {}).get("thread_id")
     place = {"thread_id": thread_id, "checkpoint_ns": _namespace_of(config)}
@@ -88,10 +96,12 @@ class Checkpointer(BaseCheckpointSaver[int]):
         progress: Progress,
         callbacks: Callbacks,
         drain: Drain,
+        rules: RunRules,
     ) -> None:
         super().__init__(serde=serde)
         self._attempt = progress.attempt
         self._drain = drain
+        self._rules = rules
         self._graphs = graphs
         self._thread = thread
         self._progress = progress
@@ -164,7 +174,7 @@ class Checkpointer(BaseCheckpointSaver[int]):
             checkpoint,
             metadata,
             _address(config, head.parent_id) if head.parent_id else None,
-            [(key[1], key[3], loads(entry.value)) for key, entry in writes],
+            [(key[1], key[3], _restored(key[3], loads(entry.value))) for key, entry in writes],
         )
 
     def get_delta_channel_history(
@@ -331,7 +341,8 @@ class Checkpointer(BaseCheckpointSaver[int]):
         for index, (channel, value) in enumerate(writes):
             starts = nodes_of_write(graph, channel, value) if graph else []
             key = (checkpoint_id, task_id, WRITES_IDX_MAP.get(channel, index), channel)
-            changed[key] = _encode(Entry(self.serde.dumps_typed(value), task_path, starts))
+            stored = self._recorded(value) if is_handled and channel == ERROR else value
+            changed[key] = _encode(Entry(self.serde.dumps_typed(stored), task_path, starts))
         places = [(namespace, key) for key in changed]
         with self._lock:
             self._thread.setdefault(namespace, {}).update(changed)
@@ -347,6 +358,12 @@ class Checkpointer(BaseCheckpointSaver[int]):
                     places += self._unsaved.pop(inner, ()) if task_id in caller else ()
                 self._save(namespace, head, places, self._callbacks.take_text(task_id))
         return is_handled
+
+    def _recorded(self, error: BaseException) -> bytes | BaseException:
+        """Return what to store for a handler. LangGraph's serializer keeps only the `repr`."""
+        if not self._rules.stores_exact_graph_outputs:
+            return error
+        return call_at_level(self._rules.level, encode_failure, error)
 
     def _drop_subgraphs(self, part: str) -> Iterator[Place]:
         """Drop the namespaces of tasks that have finished, and yield the places that they had."""

@@ -93,7 +93,8 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     callbacks = Callbacks(attempt, f"{run_key}/{root[ORIGIN].decode()}", invocation.tokens)
     drain = Drain(attempt, callbacks)
     graphs = Graphs(graph)
-    saver = Checkpointer(_serde_of(graph), graphs, thread, progress, callbacks, drain)
+    rules = cast("AttemptState", attempt.task).run.facts().rules
+    saver = Checkpointer(_serde_of(graph), graphs, thread, progress, callbacks, drain, rules)
     if not is_new_input:
         _hold_if_any(attempt, find_obstacle(thread, graphs, saver.serde))
         saver.show_due_nodes()
@@ -104,7 +105,6 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     config = merge_configs(invocation.config, {"callbacks": [callbacks]})
     async with drain.watching():
         output, questions = await _invoke(invocation._replace(graph=graph, config=config), given)
-    rules = cast("AttemptState", attempt.task).run.facts().rules
     for key, value in ((OUTPUT, output), (QUESTIONS, questions)):
         stored = saver.serde.dumps_typed(value)
         repairs = list(find_repairs(value)) if rules.stores_exact_graph_outputs else []

@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
-from langgraph.errors import GraphRecursionError
+from langgraph.errors import GraphRecursionError, NodeError
 from langgraph.graph import END, START, StateGraph
 from langgraph.types import Command, interrupt
 
@@ -40,6 +40,33 @@ async def test_a_crash_in_an_error_handler_repeats_only_the_handler():
         async with opened(flow, log=logs[0]) as world:
             assert await world.engine.get(flow, "r").result() == ["release"]
     assert seen == ["release"]
+
+
+class DeclinedError(ValueError):
+    def __init__(self, code):
+        super().__init__(f"declined: {code}")
+        self.code = code
+
+
+@in_loop
+async def test_an_error_handler_gets_the_exception_also_after_a_crash():
+    def charge(state):
+        raise DeclinedError(51) from TimeoutError()
+
+    def release(state, error: NodeError):
+        logs.append(list(world.log))
+        errors.append(error.error)
+        return Command(update={"done": ["release"]}, goto=END)
+
+    graph = StateGraph(State).add_node(charge, error_handler=release).add_edge(START, "charge")
+    flow, logs, errors = asks_by_signal(graph.compile()), [], []
+    async with opened(flow) as world:
+        await world.engine.run(flow, "r")
+    async with opened(flow, log=logs[0]) as world:
+        await world.engine.get(flow, "r").result()
+
+    seen = [(type(one), str(one), one.code, type(one.__cause__)) for one in errors]
+    assert seen == [(DeclinedError, "declined: 51", 51, TimeoutError)] * 2
 
 
 @pytest.mark.parametrize("fails_every", [0, 3])
