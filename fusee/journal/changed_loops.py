@@ -69,6 +69,11 @@ class ChangedLoops:
         """Return whether the calls of a callee must be noted."""
         return callee in self._loops
 
+    def has_open(self) -> bool:
+        """Return whether the place of a new call can still decide about a loop."""
+        loops = (loop for places in self._loops.values() for loop in places.values())
+        return any(loop.unjudged is not None or loop.suspects for loop in loops)
+
     def replayed(
         self, callee: object, place: Place, position: int, recorded: bytes, passed: bytes
     ) -> None:
@@ -98,7 +103,7 @@ class ChangedLoops:
         return suspects[0] if is_last or len(suspects) > 1 else None
 
     def _find(self, callee: object, place: Place) -> _Loop | None:
-        """A program in another language leaves out the lines while it replays a long journal."""
+        """An unknown line matches any. A program in another language may leave out its lines."""
         loops = self._loops.get(callee, {})
         if (loop := loops.get(place) or loops.get(("", place[1]))) or place[0]:
             return loop

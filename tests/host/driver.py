@@ -90,7 +90,8 @@ class Run:
         self.ops, self.functions, self.handlers, self.tasks, self.commands = {}, {}, {}, [], []
 
     def do(self, kind, **fields):
-        if self.turn.get("replaying") and not (kind == "step" and self.turn.get("omit_sites")):
+        is_omitted = kind == "step" and self.turn.get("omit_sites")
+        if self.turn.get("needs_sites") or (self.turn.get("replaying") and not is_omitted):
             fields["site"] = "app:1 in flow"
         given = {name: value for name, value in fields.items() if value is not ABSENT}
         self.commands.append({"type": kind, **given})

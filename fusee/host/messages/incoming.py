@@ -76,6 +76,8 @@ class Commands(Message, tag="commands"):
     effect: Effect | None = None
     more: bool = False
     """The program takes the next event of the turn's `next`, and answers that next."""
+    awaited: bool = False
+    """The event is the error of an operation that the code has awaited, or passed to a race."""
 
 
 class Stray(Message, tag="stray"):

@@ -61,7 +61,9 @@ class Turn(Message, tag="turn"):
     """The patches that apply in this turn. Without the field, all do."""
     should_continue: bool = False
     omit_sites: bool = False
-    """The steps of this replay need no `site`. After a mismatch, the host replays the run again."""
+    """The steps of this replay need no `site`. If the host needs one, it replays the run again."""
+    needs_sites: bool = False
+    """Each command of this live turn needs a `site`, because it may continue a changed loop."""
     next: list[Result] = []
     """With the feature `batches`: the events of further turns, which have the same fields."""
 

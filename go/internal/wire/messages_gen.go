@@ -50,6 +50,7 @@ type HostMessage struct {
 	Patches        []string          `json:"patches,omitzero"`
 	ShouldContinue bool              `json:"should_continue,omitzero"`
 	OmitSites      bool              `json:"omit_sites,omitzero"`
+	NeedsSites     bool              `json:"needs_sites,omitzero"`
 	Next           []Event           `json:"next,omitzero"`
 	Token          int               `json:"token,omitzero"`
 	ID             int               `json:"id,omitzero"`
@@ -143,6 +144,7 @@ type CommandsMessage struct {
 	Slow     bool                 `json:"slow,omitzero"`
 	Effect   Effect               `json:"effect,omitzero"`
 	More     bool                 `json:"more,omitzero"`
+	Awaited  bool                 `json:"awaited,omitzero"`
 }
 
 type tagOfCommandsMessage struct{}

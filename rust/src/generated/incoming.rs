@@ -23,6 +23,7 @@ pub struct HostMessage {
     pub patches: Option<Vec<String>>,
     pub should_continue: bool,
     pub omit_sites: bool,
+    pub needs_sites: bool,
     pub next: Vec<Event>,
     pub token: u64,
     pub id: u64,

@@ -286,6 +286,7 @@ impl Fields {
     pub fn after_signals(self, value: impl Into<Field>) -> Self { self.with("after_signals", value) }
     pub fn all_restarts(self, value: impl Into<Field>) -> Self { self.with("all_restarts", value) }
     pub fn at_most_once(self, value: impl Into<Field>) -> Self { self.with("at_most_once", value) }
+    pub fn awaited(self, value: impl Into<Field>) -> Self { self.with("awaited", value) }
     pub fn body(self, value: impl Into<Field>) -> Self { self.with("body", value) }
     pub fn cancelled(self, value: impl Into<Field>) -> Self { self.with("cancelled", value) }
     pub fn checked(self, value: impl Into<Field>) -> Self { self.with("checked", value) }

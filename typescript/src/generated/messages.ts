@@ -126,8 +126,10 @@ export interface TurnMessage {
   /** The patches that apply in this turn. Without the field, all do. */
   patches?: string[];
   should_continue?: boolean;
-  /** The steps of this replay need no `site`. After a mismatch, the host replays the run again. */
+  /** The steps of this replay need no `site`. If the host needs one, it replays the run again. */
   omit_sites?: boolean;
+  /** Each command of this live turn needs a `site`, because it may continue a changed loop. */
+  needs_sites?: boolean;
   /** With the feature `batches`: the events of further turns, which have the same fields. */
   next?: ResultEvent[];
 }
@@ -282,6 +284,8 @@ export interface CommandsMessage {
   effect?: Effect;
   /** The program takes the next event of the turn's `next`, and answers that next. */
   more?: boolean;
+  /** The event is the error of an operation that the code has awaited, or passed to a race. */
+  awaited?: boolean;
 }
 
 /** The code of a run has called its context outside a turn. */

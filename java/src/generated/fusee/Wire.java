@@ -31,6 +31,7 @@ final class Wire {
         @JsonProperty("patches") List<String> patches;
         @JsonProperty("should_continue") boolean shouldContinue;
         @JsonProperty("omit_sites") boolean omitSites;
+        @JsonProperty("needs_sites") boolean needsSites;
         @JsonProperty("next") List<Event> next = List.of();
         @JsonProperty("token") long token;
         @JsonProperty("id") long id;
@@ -179,6 +180,7 @@ final class Wire {
         CommandsMessage slow(boolean value) { put("slow", value); return this; }
         CommandsMessage effect(String value) { put("effect", value); return this; }
         CommandsMessage more(boolean value) { put("more", value); return this; }
+        CommandsMessage awaited(boolean value) { put("awaited", value); return this; }
     }
 
     static final class StrayMessage extends Message {
