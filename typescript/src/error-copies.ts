@@ -5,19 +5,17 @@
  * original's fields, and reports the read of anything that was left out.
  */
 
+import { type Path, reportReads } from "./plain-parts.js";
 import { builtinOf, prototypesOf } from "./realms.js";
 import { shared } from "./shared.js";
-import { runGlobals } from "./workflow/globals.js";
 
-/** Such fields of a library's error lead to the request, whose body and headers may be secret. */
-const REQUEST = /^(config|headers|options|params|parameters|raw.*|req|request.*)$/i;
-const DEPTH_MAX = 5;
-const LOST_MAX = 100;
-
-type Path = string[];
+const INEXACT = "inexact-error-copy";
 
 /** By a copy, the names of its original's classes, nearest first. */
 const lineages = shared("errorLineages", () => new WeakMap<object, string[]>());
+
+/** By a copy, the methods and getters of its original's classes that it still lacks. */
+const lackedMembers = shared("errorMembers", () => new WeakMap<object, string[]>());
 
 function namesOf(prototypes: object[]): string[] {
   const own = prototypes.filter((one) => !builtinOf(one));
@@ -44,6 +42,10 @@ export const hasInstanceOrCopy = shared("errorHasInstanceOrCopy", () => {
       Object.prototype.isPrototypeOf.call(Object.getPrototypeOf(value), this.prototype)
     ) {
       Object.setPrototypeOf(value, this.prototype);
+      for (const name of lackedMembers.get(value as object) ?? []) {
+        const isLacked = Object.getOwnPropertyDescriptor(value, name)?.get;
+        if (isLacked && name in this.prototype) Reflect.deleteProperty(value as object, name);
+      }
     }
     return isMatch;
   }
@@ -55,50 +57,28 @@ export const hasInstanceOrCopy = shared("errorHasInstanceOrCopy", () => {
   return hasInstance;
 });
 
-/** Returns a field's plain data, or `undefined` after adding its path to `lost`. */
-export function plainPartOf(
-  value: unknown,
-  path: Path,
-  lost: Path[],
-  isSecret: (name: string, value: unknown) => boolean,
-): unknown {
-  const name = path.at(-1) ?? "";
-  const isScalar = typeof value !== "object" || value === null;
-  if (value === undefined || (isScalar && typeof value !== "function" && !isSecret(name, value))) {
-    return value;
-  }
-  const prototype = isScalar ? undefined : Object.getPrototypeOf(value);
-  const kind = prototype === null ? "Object" : prototype && builtinOf(prototype);
-  if (path.length <= DEPTH_MAX && !REQUEST.test(name) && !isSecret(name, value)) {
-    const part = (item: unknown, key: string | number) =>
-      plainPartOf(item, [...path, String(key)], lost, isSecret);
-    if (kind === "Date") return value;
-    if (kind === "Array") return (value as unknown[]).map(part);
-    if (kind === "Object") {
-      const entries = Object.entries(value as object).map(([key, item]) => [key, part(item, key)]);
-      return Object.fromEntries(entries.filter(([, item]) => item !== undefined));
-    }
-  }
-  if (lost.length < LOST_MAX) lost.push(path);
-  return undefined;
-}
-
-/** Gives a copy its original's classes, and a getter for each field that it lacks. */
-export function completeCopy(copy: Error, lineage: string[] | undefined, lost: Path[] = []): void {
+/** Gives a copy its original's classes, and a getter for each field and each member that it lacks. */
+export function completeCopy(
+  copy: Error,
+  lineage: string[] | undefined,
+  lost: Path[] = [],
+  members: string[] = [],
+): void {
   if (lineage) lineages.set(copy, lineage);
+  const of = `of an error ${lineage?.[0] ?? copy.name}`;
   for (const path of lost) {
-    const owner = path.slice(0, -1).reduce((part, key) => Object(part)[key], copy as unknown);
-    const key = path.at(-1) ?? "";
-    if (typeof owner !== "object" || owner === null || Array.isArray(owner)) continue;
     const text =
-      `reads the field ${path[0]} of an error ${lineage?.[0] ?? copy.name}, whose recorded copy lacks` +
-      " all or a part of it; call registerError for its class, or inspect the error in the step";
-    Object.defineProperty(owner, key, {
-      configurable: true,
-      get: () => runGlobals()?.noteLostField(text),
-      set(value) {
-        Object.defineProperty(this, key, { value, enumerable: true, writable: true });
-      },
-    });
+      `reads the field ${path[0]} ${of}, whose recorded copy lacks all or a part of it, such as a` +
+      " credential, a request, an instance of a class or large data; catch the error in the step, and" +
+      " return or throw what the workflow needs";
+    reportReads(copy, path, INEXACT, text);
+  }
+  const lacked = members.filter((name) => !(name in copy));
+  if (lacked.length > 0) lackedMembers.set(copy, lacked);
+  for (const name of lacked) {
+    const text =
+      `uses the member ${name} ${of}, which its recorded copy lacks; read the error's fields` +
+      " instead, or catch the error in the step";
+    reportReads(copy, [name], INEXACT, text);
   }
 }

@@ -7,12 +7,20 @@ import {
   registeredNameOf,
   standardClass,
 } from "./error-classes.js";
-import { completeCopy, lineageOf, plainPartOf } from "./error-copies.js";
+import { completeCopy, lineageOf } from "./error-copies.js";
 import { FuseeError } from "./errors.js";
 import { ERROR_BASES } from "./generated/errors.js";
-import { explainPrivateFields, inherited, privateGetters } from "./private-fields.js";
+import {
+  defineHidden,
+  hiddenOf,
+  isProbed,
+  maybeCredential,
+  type Path,
+  plainPartOf,
+} from "./plain-parts.js";
+import { explainPrivateFields, inherited, privateGetters, read } from "./private-fields.js";
 import { isAggregateError, isError } from "./realms.js";
-import { decode, encode, type Json, parseJson } from "./values.js";
+import { decode, encode, isPlainObject, type Json, parseJson } from "./values.js";
 
 /** An error as the host protocol carries it. */
 export interface Failure {
@@ -49,16 +57,15 @@ const TEXT_MAX = 16_384;
 const BASE = "$base";
 /** For an unregistered class: the field with the names of its classes, and that with the paths of what is left out. */
 const [LINEAGE, LOST] = ["$classes", "$lost"];
+/** The field with the properties that are not enumerable, and that with the names of methods and getters. */
+const [HIDDEN, MEMBERS] = ["$hidden", "$members"];
+/** The field with the global symbols under which an error has `true`. The AI SDK knows its errors by them. */
+const MARKS = "$marks";
+const OWN_PLACES = ["name", "message", "stack", "cause", "__proto__"];
 /** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
 const DATA_MARK = "\nData: ";
 /** In such a traceback, this line before the fields stands for `exact`. */
 const EXACT_MARK = "\nExact data";
-const CREDENTIAL = /auth(?!or(?!i[sz]))|cookie|credential|key$|passw|secret|token/i;
-
-function maybeCredential(name: string, value: unknown): boolean {
-  const isCount = typeof value === "number" && /tokens/i.test(name);
-  return CREDENTIAL.test(name) && typeof value !== "boolean" && !isCount;
-}
 
 const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
 
@@ -66,7 +73,9 @@ const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toW
 interface Room {
   members: number;
   readonly bytes: number;
-  /** Only copies keep their stacks, because a replay has other frames than the first execution. */
+  /** Only copies keep their stacks. */
+  readonly omitsFrames?: true;
+  /** A replay compares the form with the stored one, so it has only what level 8 has stored. */
   readonly isReplayed?: true;
 }
 
@@ -80,7 +89,17 @@ export function failureOf(thrown: unknown, bytes = DATA_BYTES_MAX): Failure {
 
 /** Returns the form of an error that workflow code passes to a step. It is the same on replay. */
 export function passedFailureOf(error: Error): Failure {
-  return partOf(error, 0, { members: MEMBERS_MAX, bytes: DATA_BYTES_MAX, isReplayed: true });
+  return partOf(error, 0, {
+    members: MEMBERS_MAX,
+    bytes: DATA_BYTES_MAX,
+    omitsFrames: true,
+    isReplayed: true,
+  });
+}
+
+/** Returns the form of an error within a step's result, which may hold thousands. */
+export function returnedFailureOf(error: Error): Failure {
+  return partOf(error, 0, { members: MEMBERS_MAX, bytes: DATA_BYTES_MAX, omitsFrames: true });
 }
 
 function partOf(thrown: unknown, depth: number, room: Room): Failure {
@@ -100,15 +119,25 @@ function recorded(thrown: Error, depth: number, room: Room): Failure {
   const base = known ?? knownBaseOf(thrown);
   const isRegistered = known !== undefined || (base !== undefined && !standardClass(base));
   const hasOneRoom = room.bytes === TRACEBACK_BYTES_MAX;
-  const hasStack = thrown.stack !== undefined && (!room.isReplayed || copies.has(thrown));
+  const hasStack = thrown.stack !== undefined && (!room.omitsFrames || copies.has(thrown));
   let stack = hasStack ? shortened(thrown.stack) : undefined;
   if (hasOneRoom) stack &&= Buffer.from(stack).toString("utf8", 0, room.bytes / 2);
   const lineage = known === undefined && !room.isReplayed ? lineageOf(thrown) : [];
   const hasLineage = lineage.length > 0 && !standardClass(lineage[0] as string);
-  const bytes =
-    room.bytes - (hasOneRoom ? sizeOf([stack]) : 0) - (hasLineage ? sizeOf(lineage) : 0);
-  const data = fieldsOf(thrown, isRegistered, { ...room, bytes });
-  if (hasLineage) data[LINEAGE] = lineage;
+  const unlisted = room.isReplayed ? NOTHING : unlistedOf(thrown, isRegistered, base);
+  const lists = Object.entries({
+    [LINEAGE]: hasLineage ? lineage : [],
+    [MEMBERS]: unlisted.members,
+    [MARKS]: unlisted.marks,
+  }).filter(([, names]) => names.length > 0);
+  const taken = (hasOneRoom ? sizeOf([stack]) : 0) + (lists.length > 0 ? sizeOf(lists) : 0);
+  const data = fieldsOf(
+    thrown,
+    isRegistered,
+    { ...room, bytes: room.bytes - taken },
+    unlisted.fields,
+  );
+  Object.assign(data, Object.fromEntries(lists));
   if (base !== undefined && base !== type) data[BASE] = base;
   if (thrown.name !== type) data.name = shortened(thrown.name);
   if (isAggregateError(thrown) && Array.isArray(thrown.errors)) {
@@ -161,39 +190,103 @@ function describe(thrown: unknown): string {
   }
 }
 
+/** What `Object.keys` does not show of an error. */
+interface Unlisted {
+  fields: Map<string, unknown>;
+  members: string[];
+  marks: string[];
+}
+
+const NOTHING: Unlisted = { fields: new Map(), members: [], marks: [] };
+
+function unlistedOf(error: Error, isRegistered: boolean, base = "Error"): Unlisted {
+  const { fields, members }: Omit<Unlisted, "marks"> = { fields: new Map(), members: [] };
+  const known: object = isRegistered
+    ? Object.getPrototypeOf(error)
+    : (standardClass(base) ?? Error).prototype;
+  const isNew = (name: string) => !OWN_PLACES.includes(name) && !(name in known) && !isProbed(name);
+  for (const [name, { value, get }] of hiddenOf(error)) {
+    if (!isNew(name) || (name === "errors" && isAggregateError(error))) continue;
+    if (get || typeof value === "function") members.push(name);
+    else fields.set(name, value);
+  }
+  for (const name of inherited(error).keys()) {
+    if (!isNew(name) || /^[A-Z_]+$/.test(name)) continue; // A `DOMException` has 25 constants.
+    const values = read(error, name);
+    if (values.length > 0 && Object(values[0]) !== values[0]) fields.set(name, values[0]);
+    else members.push(name);
+  }
+  const marks = Object.getOwnPropertySymbols(error)
+    .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
+    .flatMap((symbol) => Symbol.keyFor(symbol) ?? []);
+  return { fields, members: members.map(shortened), marks: marks.map(shortened) };
+}
+
 /** The errors of libraries often hold a request with its credentials, so they keep only plain data. */
-function fieldsOf(error: object, isRegistered: boolean, room: Room): Record<string, Json> {
+function fieldsOf(
+  error: object,
+  isRegistered: boolean,
+  room: Room,
+  hidden = NOTHING.fields,
+): Record<string, Json> {
   const fields: Record<string, Json> = {};
-  const lost: string[][] = [];
+  const lost: Path[] = [];
   const getters = isRegistered
-    ? privateGetters(error).filter((name) => !CREDENTIAL.test(name))
+    ? privateGetters(error).filter((name) => !maybeCredential(name))
     : [];
-  for (const name of [...Object.keys(error), ...getters]) {
-    if (["name", "message", "stack", "cause", "__proto__"].includes(name)) continue;
+  const plainOf = (name: string, value: unknown): Json | undefined => {
+    if (room.isReplayed && typeof value === "object" && value !== null) return undefined;
+    const kept = plainPartOf(value, [name], [error], lost);
+    return kept === undefined && value !== undefined ? undefined : encode(kept);
+  };
+  const wholeOf = (name: string, value: unknown): Json | undefined => {
     try {
-      const value: unknown = Reflect.get(error, name);
-      const isLeftOut = room.isReplayed && typeof value === "object" && value !== null;
-      if (!isRegistered && isLeftOut) continue;
-      const kept = isRegistered ? value : plainPartOf(value, [name], lost, maybeCredential);
-      if (kept !== undefined || value === undefined) fields[name.toWellFormed()] = encode(kept);
+      return encode(value);
+    } catch (refusal) {
+      if (room.isReplayed) throw refusal;
+      return plainOf(name, value);
+    }
+  };
+  for (const name of [...Object.keys(error), ...getters, ...hidden.keys()]) {
+    if (OWN_PLACES.includes(name)) continue;
+    try {
+      const json = hidden.has(name)
+        ? plainOf(name, hidden.get(name))
+        : (isRegistered ? wholeOf : plainOf)(name, Reflect.get(error, name));
+      if (json !== undefined) fields[name.toWellFormed()] = json;
     } catch {
       lost.push([name]); // A field that cannot be stored must not hide the error itself.
     }
   }
-  // The largest fields go first, so that a response's body does not displace its status.
-  let excess = sizeOf(fields) + (lost.length > 0 ? sizeOf({ [LOST]: lost }) : 0) - room.bytes;
-  const sizes = Object.entries(fields).map(([name, json]) => ({
-    name,
-    size: sizeOf(name) + sizeOf(json),
-  }));
-  for (const { name, size } of sizes.sort((a, b) => b.size - a.size)) {
-    if (excess <= 0) break;
+  dropLargest(fields, lost, room);
+  for (const name of hidden.keys()) {
+    if (!Object.hasOwn(fields, name)) continue;
+    fields[HIDDEN] = { ...(fields[HIDDEN] as object), [name]: fields[name] as Json };
     delete fields[name];
-    lost.push([name]);
-    excess -= size - sizeOf([name]);
   }
   if (lost.length > 0 && !room.isReplayed) fields[LOST] = lost.map((path) => path.map(shortened));
   return fields;
+}
+
+const bySize = (fields: Record<string, Json>) =>
+  Object.entries(fields)
+    .map(([name, json]) => ({ name, json, size: sizeOf(name) + sizeOf(json) }))
+    .sort((a, b) => b.size - a.size);
+
+/** The largest fields go first, so that a response's body does not displace its status. */
+function dropLargest(fields: Record<string, Json>, lost: Path[], room: Room): void {
+  let excess = sizeOf(fields) + (lost.length > 0 ? sizeOf({ [LOST]: lost }) : 0) - room.bytes;
+  if (excess <= 0) return;
+  for (const { name, json, size } of bySize(fields)) {
+    if (excess <= 0) break;
+    const [part] = !room.isReplayed && isPlainObject(json) ? bySize(json) : [];
+    const isEnough = part && part.size - sizeOf([name, part.name]) >= excess;
+    const path = isEnough ? [name, part.name] : [name];
+    if (isEnough) delete (json as Record<string, Json>)[part.name];
+    else delete fields[name];
+    lost.push(path);
+    excess -= (isEnough ? part.size : size) - sizeOf(path);
+  }
 }
 
 /** Returns an error's stack and fields as one text, from which `errorOf` takes them again. */
@@ -237,6 +330,9 @@ export function errorOf(failure: Failure, isFormer = false): Error {
     [BASE]: base,
     [LINEAGE]: lineage,
     [LOST]: lost,
+    [HIDDEN]: hidden = {},
+    [MEMBERS]: lacked,
+    [MARKS]: marks = [],
     ...fields
   } = (data ?? {}) as Record<string, Json>;
   const classOf = (name: string) => registeredClass(name) ?? standardClass(name);
@@ -244,7 +340,10 @@ export function errorOf(failure: Failure, isFormer = false): Error {
   const className =
     typeof base === "string" && (type === "Error" || !classOf(type)) && classOf(base) ? base : type;
   const errorClass = classOf(className);
-  if (errorClass) Object.setPrototypeOf(error, errorClass.prototype);
+  // The errors of zod do not inherit from its class, whose prototype is no error.
+  if (errorClass && (isFormer || !lineage || isError(errorClass.prototype))) {
+    Object.setPrototypeOf(error, errorClass.prototype);
+  }
   const define = (name: string, value: unknown, enumerable: boolean) =>
     Object.defineProperty(error, name, { value, enumerable, writable: true, configurable: true });
   define("name", type, false);
@@ -264,8 +363,18 @@ export function errorOf(failure: Failure, isFormer = false): Error {
     }
   }
   if (registeredClass(className)) explainPrivateFields(error);
-  if (!isFormer)
-    completeCopy(error, lineage as string[] | undefined, lost as string[][] | undefined);
+  if (!isFormer) {
+    for (const [name, value] of Object.entries(hidden as object)) {
+      defineHidden(error, name, decode(value));
+    }
+    for (const mark of marks as string[]) Reflect.set(error, Symbol.for(mark), true);
+    completeCopy(
+      error,
+      lineage as string[] | undefined,
+      lost as Path[] | undefined,
+      lacked as string[] | undefined,
+    );
+  }
   copies.add(error);
   return error;
 }

@@ -31,7 +31,7 @@ export function privateGetters(error: object): string[] {
 }
 
 /** Returns a getter's value in a list, which is empty if the getter throws or is async. */
-function read(error: object, name: string): unknown[] {
+export function read(error: object, name: string): unknown[] {
   try {
     const value = Reflect.get(error, name);
     if (!types.isPromise(value)) return [value];

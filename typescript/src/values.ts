@@ -11,7 +11,8 @@ import { types } from "node:util";
 import { aiResultOf, builtInReaderOf, cutTextName, typedArrayName } from "./built-in-classes.js";
 import { readerOf, registrationOf, writers } from "./converters.js";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
-import { errorOf, type Failure, passedFailureOf } from "./failures.js";
+import { errorOf, type Failure, passedFailureOf, returnedFailureOf } from "./failures.js";
+import { type Hidden, HiddenProperties, withHidden } from "./hidden-properties.js";
 import { type LossReporter, lossOfArrayClass, lossOfMethod, lossOfProperties } from "./losses.js";
 import { builtinOf, isError, isPlainDate, prototypesOf } from "./realms.js";
 
@@ -24,6 +25,8 @@ const PYTHON_TAG = "$fusee";
 const ERROR_CLASS = "$error";
 /** The HTTP API reads 64 levels, of which a request's own fields take up to four. */
 const DEPTH_MAX = 60;
+/** Further down, the levels of a tag with hidden properties might exceed that. */
+const HIDDEN_DEPTH_MAX = 12;
 /** From here on, JavaScript prints a number with an exponent, which Python reads as a float. */
 const EXPONENT_FROM = 1e21;
 
@@ -41,6 +44,8 @@ let hasConverted = false;
 let losses: readonly string[] | undefined;
 /** Whether the present `encode` is that of a step's input, or of a result. */
 let takesErrors = false;
+/** Present while `encodeWholeResult` runs. */
+let hiddenProperties: HiddenProperties | undefined;
 /** Whether the caller is inside `withFormerRules`. */
 let isFormer = false;
 
@@ -84,6 +89,22 @@ export function encodeWithErrors(value: unknown, where: string, reporter?: LossR
   } finally {
     takesErrors = false;
   }
+}
+
+/** Like `encodeWithErrors`, but keeps properties that are not enumerable, and all the data of errors. */
+export function encodeWholeResult(value: unknown, where: string, reporter?: LossReporter): Json {
+  hiddenProperties = new HiddenProperties();
+  try {
+    return encodeWithErrors(value, where, reporter);
+  } finally {
+    hiddenProperties = undefined;
+  }
+}
+
+/** Returns whether an encoded value is an object, and no tag. */
+export function isPlainObject(json: Json): json is Record<string, Json> {
+  const isObject = typeof json === "object" && json !== null && !Array.isArray(json);
+  return isObject && !Object.hasOwn(json, TAG);
 }
 
 function reportLosses(found: readonly string[], where: string, reporter?: LossReporter): void {
@@ -223,9 +244,11 @@ function lowerFields(value: object, parents: object[], depth: number): Json {
     (PYTHON_TAG in value && Object.hasOwn(value, PYTHON_TAG));
   const copy: Record<string, Json> =
     symbols.length > 0 ? Object.fromEntries(Object.entries(value)) : { ...value };
+  let keys = 0;
   for (const key in copy) {
     if (!hasOwn.call(copy, key)) continue;
     const item = copy[key];
+    keys++;
     try {
       checkedText(key);
       const lowered = lower(item, parents, depth + (isReserved ? 4 : 1));
@@ -234,7 +257,15 @@ function lowerFields(value: object, parents: object[], depth: number): Json {
       throw within(error, key);
     }
   }
-  return isReserved ? tag("object", Object.entries(copy)) : copy;
+  const json = isReserved ? tag("object", Object.entries(copy)) : copy;
+  const hasHidden = hiddenProperties && Object.getOwnPropertyNames(value).length > keys;
+  return hasHidden ? lowerHidden(value, json, depth) : json;
+}
+
+/** Adds the hidden properties of an object to its lowered form. */
+function lowerHidden(value: object, json: Json, depth: number): Json {
+  const hidden = depth <= HIDDEN_DEPTH_MAX && hiddenProperties?.of(value);
+  return hidden ? tag("hidden", json, lowerOwnForm(hidden, [], depth + 2)) : json;
 }
 
 function lowerArray(value: unknown[], parents: object[], depth: number): Json {
@@ -278,7 +309,7 @@ function lowerInstance(
   }
   if (Array.isArray(value) && (builtin === "Array" || !isFormer)) {
     note(lossOfArrayClass(value));
-    return lowerArray(value, parents, depth);
+    return lowerHidden(value, lowerArray(value, parents, depth), depth);
   }
   if (isPlainDate(value)) {
     note(lossOfProperties(value, "Date"));
@@ -327,11 +358,12 @@ function lowerInstance(
 
 /** The record of an error calls `encode` for its fields, which resets the state of the present call. */
 function lowerError(error: Error): Json {
-  const state = { characters, hasConverted, losses };
-  takesErrors = false;
-  const text = JSON.stringify(passedFailureOf(error));
+  const state = { characters, hasConverted, losses, hiddenProperties };
+  const formOf = hiddenProperties ? returnedFailureOf : passedFailureOf;
+  [takesErrors, hiddenProperties] = [false, undefined];
+  const text = JSON.stringify(formOf(error));
   takesErrors = true;
-  ({ characters, hasConverted, losses } = state);
+  ({ characters, hasConverted, losses, hiddenProperties } = state);
   count(text.length);
   return tag("class", ERROR_CLASS, JSON.parse(text));
 }
@@ -414,6 +446,9 @@ function decodeFields(fields: object): object {
 function decodeTag(parts: unknown): unknown {
   const [name, body, stored] = Array.isArray(parts) ? parts : [];
   if (name === "undefined") return undefined;
+  if (name === "hidden" && Array.isArray(stored)) {
+    return withHidden(decode(body) as object, decode(stored) as Hidden);
+  }
   if (typeof body === "string") {
     if (name === "class" && body === ERROR_CLASS) return errorOf(stored as Failure);
     if (name === "class") return instanceOf(body, decode(stored));

@@ -150,3 +150,37 @@ test("a step may return the result of generateText", async () => {
   });
   assert.deepEqual(await run.result(), ["hello", 4, "hello"]);
 });
+
+test("a step that fails after the workflow's end holds the run only if nothing has awaited it", async () => {
+  type Use = (step: Promise<unknown>, winner: Promise<unknown>) => Promise<unknown>;
+  async function after(use: Use) {
+    const [returned, failure] = [Promise.withResolvers<void>(), Promise.withResolvers<never>()];
+    failure.promise.catch(() => {});
+    const run = await start("any", async (ctx) => {
+      await use(
+        ctx.step("slow", () => failure.promise),
+        ctx.step("fast", () => {}),
+      );
+      returned.resolve();
+      return "done";
+    });
+    await returned.promise;
+    await run.describe();
+    failure.reject(new Error("down"));
+    return run;
+  }
+  const awaiting: Use[] = [
+    (step, winner) => Promise.race([step, winner]),
+    (step, winner) => Promise.any([step, winner]),
+    (step, winner) => Promise.race([step.catch(() => {}), winner]),
+    (step, winner) => Promise.race([(async () => await step)(), winner]),
+  ];
+  for (const use of awaiting) assert.equal(await (await after(use)).result(), "done");
+  const dropping: Use[] = [
+    (_, winner) => winner,
+    (step, winner) => Promise.resolve(void step.then(String)).then(() => winner),
+  ];
+  for (const use of dropping) {
+    assert.equal(await heldOf(await after(use)), "diagnostic:unawaited-failure");
+  }
+});

@@ -3,13 +3,18 @@
 import { type Deferred, deferred } from "../deferred.js";
 import { errorOf, failureOf } from "../failures.js";
 import { durationOf } from "../options.js";
-import type { RepeatedValues } from "../repeated-values.js";
 import { Attempt, Expired, type Outcome } from "../steps/attempt.js";
 import { ThreadPool } from "../steps/threads/pool.js";
 import { isUndecodable, verdictOf } from "../steps/verdict.js";
 import { now } from "../timers.js";
-import { decode, encodeWithErrors, forOtherLanguage, type Json } from "../values.js";
-import type { StepCode } from "../workflow/execution.js";
+import {
+  decode,
+  encodeWholeResult,
+  encodeWithErrors,
+  forOtherLanguage,
+  type Json,
+} from "../values.js";
+import type { Execution, StepCode } from "../workflow/execution.js";
 import type { AttemptMessage, AttemptNews, ProgramMessage } from "./protocol.js";
 
 interface Running {
@@ -59,7 +64,7 @@ export class Attempts {
   async run(
     message: AttemptMessage,
     code: StepCode | undefined,
-    values: RepeatedValues | undefined,
+    execution: Execution | undefined,
     take: TakeEarly,
   ): Promise<void> {
     const { token, until, early } = message;
@@ -73,7 +78,9 @@ export class Attempts {
       );
       return;
     }
-    if (this.#held) return this.#hold(message, code, values, take);
+    if (this.#held) return this.#hold(message, code, execution, take);
+    const values = execution?.steps.values;
+    const encodeResult = execution?.keepsWholeResults ? encodeWholeResult : encodeWithErrors;
     const writes: Deferred<void>[] = [];
     // Only a workflow in TypeScript can read `undefined` and instances of classes.
     const isForPython = message.run === 0 && !message.hosted;
@@ -102,7 +109,7 @@ export class Attempts {
     this.#running.delete(token);
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;
-    const fields = fieldsOf(outcome, attempt, isForPython);
+    const fields = fieldsOf(outcome, attempt, isForPython, encodeResult);
     if ("thrown" in outcome && isUndecodable(outcome.thrown, code.schema, message.input)) {
       fields.undecodable = true;
     }
@@ -161,10 +168,11 @@ function fieldsOf(
   outcome: Outcome,
   attempt: Attempt,
   isForPython: boolean,
+  encodeResult: typeof encodeWithErrors,
 ): { value?: Json; [field: string]: unknown } {
   try {
     if ("value" in outcome) {
-      const value = encodeWithErrors(outcome.value, "result", attempt);
+      const value = encodeResult(outcome.value, "result", attempt);
       return isForPython ? { value: forOtherLanguage(value) } : { value, readable: true };
     }
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };

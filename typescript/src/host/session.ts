@@ -294,7 +294,7 @@ export class Session {
     if (own && stub) code = (input, s) => own(input, s, stub);
     else if (stub) code = (input, s) => inContext(this.propagator, s, () => stub(input, s));
     else if (message.pool) code = this.#servedCode(message.pool, message.name);
-    void this.#attempts.run(message, code, execution?.steps.values, (value, now, finish) => {
+    void this.#attempts.run(message, code, execution, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
       this.#receive([{ type: "early", turn, value, after, finish }]);
     });

@@ -58,6 +58,7 @@ export interface Answer {
   commands: Command[];
   hold?: string;
   effect?: Effect | undefined;
+  awaited?: true | undefined;
 }
 
 /** What an execution needs of its session. */
@@ -131,6 +132,8 @@ export class Execution {
   #predicateTime: number | undefined;
   /** Present once a step has failed. */
   #failures: UnawaitedFailures | undefined;
+  /** Whether the open turn's event is the failure of an awaited step, after the workflow's end. */
+  #isAwaited: true | undefined;
   /** By its promise, the ID of each cancelled operation, or 0 if it has never begun. */
   #cancelled: WeakMap<object, number> | undefined;
   /** The patches whose last answer was false. */
@@ -168,9 +171,8 @@ export class Execution {
       random: seededRandom(`${begin.id} ${begin.began_at}`),
       uuid: () => (this.#isReadOnly ? withPlainGlobals(randomUUID) : this.draw("uuid", randomUUID)),
       race: (racers, plain) => lostWaits.race(racers, () => this.#races.race(racers, plain)),
-      noteLostField: (text) => {
+      noteLostField: (code, text) => {
         if (this.turn.replaying) return;
-        const code = "inexact-error-copy";
         this.#commands?.push({ type: "diagnostic", code, text: text + atCallSite(), strict: true });
       },
     };
@@ -195,7 +197,7 @@ export class Execution {
         },
       );
     }
-    this.schemas.effect = this.#predicateTime = this.#dateTime = undefined;
+    this.schemas.effect = this.#predicateTime = this.#dateTime = this.#isAwaited = undefined;
     return this.#runTurn(commands, event);
   }
 
@@ -218,14 +220,15 @@ export class Execution {
       (end) => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event, end),
       (unhandled) => {
         this.#restoreGlobals?.();
-        this.#failures?.endTurn(unhandled);
+        if (this.#failures?.endTurn(unhandled) && this.hasEnded) this.#isAwaited = true;
         // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
         const goesOn = !this.#isAtRest && !this.#isDead;
         if (unhandled.length > 0) this.reportUnhandled(unhandled);
         if (!goesOn) this.#endTurn(commands);
         this.#commands = undefined;
         if (this.#hold) return { commands: [], hold: this.#hold };
-        return goesOn ? this.#runTurn(commands) : { commands, effect: this.schemas.effect };
+        if (goesOn) return this.#runTurn(commands);
+        return { commands, effect: this.schemas.effect, awaited: this.#isAwaited };
       },
     );
   }
@@ -437,6 +440,11 @@ export class Execution {
     return value;
   }
 
+  /** Whether the results of the run's steps keep hidden properties, and all the data of errors. */
+  get keepsWholeResults(): boolean {
+    return this.begin.format_level >= GLOBALS_LEVEL;
+  }
+
   get acceptsEdits(): boolean {
     return this.begin.format_level >= EDITS_LEVEL;
   }
@@ -506,8 +514,9 @@ export class Execution {
   /** Adds a command to the turn. */
   command(command: Command): void {
     if (!this.mayAct()) return;
-    const { replaying, omit_sites } = this.turn;
-    if (replaying && !(omit_sites && command.type === "step")) command.site = callSite();
+    const { replaying, omit_sites, needs_sites } = this.turn;
+    const isOmitted = omit_sites && command.type === "step";
+    if (needs_sites || (replaying && !isOmitted)) command.site = callSite();
     this.#commands?.push(command);
   }
 

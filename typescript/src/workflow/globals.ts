@@ -16,8 +16,8 @@ export interface Globals {
   random(): number;
   uuid(): string;
   race(racers: unknown[], plain: (racers: unknown[]) => Promise<unknown>): Promise<unknown>;
-  /** Takes a read of a field that the copy of an error lacks. */
-  noteLostField(text: string): void;
+  /** Takes a read of a field that a recorded copy lacks, with the code of its diagnostic. */
+  noteLostField(code: string, text: string): void;
 }
 
 const state = sharedInProcess("globals", () => ({

@@ -90,14 +90,19 @@ export class UnawaitedFailures {
     onAwait(promise, () => this.#errors.delete(promise));
   }
 
-  /** Removes that rejection from the unhandled ones of its turn, because the code may await it later. */
-  endTurn(unhandled: unknown[]): void {
-    if (!this.#newest) return;
+  /**
+   * Removes that rejection from the unhandled ones of its turn, because the code may await it later.
+   * Returns whether the turn has had a rejection that the code has awaited.
+   */
+  endTurn(unhandled: unknown[]): boolean {
+    if (!this.#newest) return false;
     const { promise, error } = this.#newest;
     this.#newest = undefined;
     const index = unhandled.indexOf(error);
-    if (index >= 0 && wasUnhandled(promise)) unhandled.splice(index, 1);
-    else this.#errors.delete(promise);
+    const isAwaited = index < 0 || !wasUnhandled(promise);
+    if (isAwaited) this.#errors.delete(promise);
+    else unhandled.splice(index, 1);
+    return isAwaited;
   }
 
   report(execution: Execution): void {

@@ -6,7 +6,7 @@ import { StepCancelled } from "../../errors.js";
 import { check } from "../../schema.js";
 import { now } from "../../timers.js";
 import { inTrace } from "../../tracing.js";
-import { decode, encodeWithErrors } from "../../values.js";
+import { decode, encodeWholeResult } from "../../values.js";
 import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
 import { ThreadContext } from "./context.js";
 import {
@@ -48,7 +48,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
     if (typeof job.until === "number" && now() >= job.until) return { type: "expired" };
     const value = await inTrace(context.trace, () => code(input as never, context));
     hasReturned = true;
-    return { type: "returned", value: encodeWithErrors(value, "result", context) };
+    return { type: "returned", value: encodeWholeResult(value, "result", context) };
   } catch (thrown) {
     return { type: "threw", verdict: (hasReturned ? refusalOf : verdictOf)(thrown, failureBytes) };
   }
