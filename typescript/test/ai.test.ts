@@ -209,7 +209,12 @@ test("files are downloaded in the step, unless the model takes their URL", async
 const ASKS = {
   generateText: async (model: ai.LanguageModel) =>
     (await ai.generateText({ model, prompt: "hello" })).text,
-  streamText: async (model: ai.LanguageModel) => ai.streamText({ model, prompt: "hello" }).text,
+  streamText: async (model: ai.LanguageModel) => {
+    const errors: unknown[] = [];
+    const onError = ({ error }: { error: unknown }) => void errors.push(error);
+    const { text } = ai.streamText({ model, prompt: "hello", onError });
+    return Promise.resolve(text).catch((error) => Promise.reject(errors[0] ?? error));
+  },
 };
 
 for (const [name, ask] of Object.entries(ASKS)) {
@@ -228,7 +233,13 @@ for (const [name, ask] of Object.entries(ASKS)) {
           const began = ctx.now().getTime();
           const outcome = await ask(durableModel(ctx, model, { retry: { attempts: 3 } })).then(
             () => "answered",
-            (error) => `${error.name} ${error.statusCode} ${error.message}`,
+            (error) => {
+              const last = ai.RetryError.isInstance(error) ? error.lastError : error;
+              return (
+                ai.APICallError.isInstance(last) &&
+                `${error.name} ${last.statusCode} ${last.message}`
+              );
+            },
           );
           const count = await ctx.step("count", () => requests.length);
           return [outcome, count, Math.round((ctx.now().getTime() - began) / 600_000) * 10];
@@ -241,11 +252,13 @@ for (const [name, ask] of Object.entries(ASKS)) {
       assert.deepEqual(await after([429, day], [429, date]), ["answered", 3, 120]);
       assert.deepEqual(await after([401, busy]), ["AI_APICallError 401 refused", 1, 0]);
       const exhausted = await after([500], [500], [429, busy], [500]);
-      assert.deepEqual(exhausted, ["AI_APICallError 429 refused", 3, 0]);
+      assert.deepEqual(exhausted, ["AI_RetryError 429 refused", 3, 0]);
 
       const before = (await sim.calls()).length;
       const error = await causeOf(resultOf(sim, (ctx) => ask(durableModel(ctx, nobody))));
-      assert.deepEqual([error.name, (await sim.calls()).length - before], ["AI_APICallError", 6]);
+      const names = [error.name, (error.cause as Error).name];
+      assert.deepEqual(names, ["AI_RetryError", "AI_APICallError"]);
+      assert.equal((await sim.calls()).length - before, 6);
     });
   });
 }
@@ -392,19 +405,35 @@ test("mistakes get an error that says what to do", async (t) => {
   assert.deepEqual(requests, []);
 });
 
-test("a failed request rejects each way of reading streamText, also in a later turn", async (t) => {
-  const { model } = await modelServer(
+test("each way of reading streamText treats a failed request as it does without Fusee", async (t) => {
+  let failing = 0;
+  const { model, requests } = await modelServer(
     t,
-    (response, count) => count % 2 === 0 && response.writeHead(400).end(),
+    (response, count) => count === failing && response.writeHead(400).end(),
   );
   const engine = await engineOf(t);
   for (const way of ["text", "steps", "textStream", "fullStream"] as const) {
-    const failed = resultOf(engine, async (ctx) => {
-      const parts = durable(ctx, { model, tools });
-      const result = ai.streamText({ ...parts, prompt: plan([call("Oslo")]), stopWhen });
-      await (way === "text" || way === "steps" ? result[way] : all<unknown>(result[way]));
-    });
-    assert.equal((await causeOf(failed)).name, "AI_APICallError", way);
+    const read = async (parts: { model: ai.LanguageModel; tools: typeof tools }) => {
+      const seen: unknown[] = [];
+      const onError = ({ error }: { error: unknown }) =>
+        void seen.push(ai.APICallError.isInstance(error));
+      const result = ai.streamText({ ...parts, prompt: plan([call("Oslo")]), stopWhen, onError });
+      const whole = way === "text" || way === "steps" ? result[way] : all<unknown>(result[way]);
+      return [
+        await whole.then(
+          () => "ended",
+          ({ name }) => name,
+        ),
+        seen,
+      ];
+    };
+    for (failing of [1, 2]) {
+      requests.length = 0;
+      const [expected] = await read({ model, tools });
+      requests.length = 0;
+      const outcome = await resultOf(engine, (ctx) => read(durable(ctx, { model, tools })));
+      assert.deepEqual(outcome, [expected, [true]], `${way} in turn ${failing}`);
+    }
   }
 });
 

@@ -2,14 +2,17 @@
 
 import * as ai from "ai";
 import { nameOf, type Stream } from "../definitions.js";
+import { CancelledError, FuseeError } from "../errors.js";
 import { checkOptions, type Retry } from "../options.js";
 import type { StepContext } from "../steps/attempt.js";
+import { runGlobals } from "../workflow/globals.js";
 import { type Call, collect, generate } from "./answers.js";
 import { ALL_URLS, type Download, withFiles } from "./files.js";
-import { withoutRetryHint, withRetryHint } from "./retries.js";
+import { asFinal, withoutRetryHint, withRetryHint } from "./retries.js";
 import {
   checkArguments,
   checkSignal,
+  isOwnSignal,
   type LocalStepOptions,
   runStep,
   type Steps,
@@ -73,8 +76,7 @@ export function durableModel<Other = never>(
     try {
       return await runStep(ctx, name, { prompt: digestOf(params.prompt) }, attempt, stepOptions);
     } catch (error) {
-      // A recorded error lacks the AI SDK's marks, so the AI SDK does not retry the request again.
-      throw withoutRetryHint(error);
+      throw asFinal(withoutRetryHint(error));
     }
   }
 
@@ -83,7 +85,13 @@ export function durableModel<Other = never>(
     middleware: {
       overrideSupportedUrls: () => ALL_URLS,
       wrapGenerate: (call) => ask("model.generate", generate, call),
-      wrapStream: async (call) => ({ stream: streamOf(ask("model.stream", collect, call)) }),
+      wrapStream: async (call) => {
+        const parts = ask("model.stream", collect, call);
+        // Only a run of format level 9 or later has its own globals.
+        if (runGlobals() && isOwnSignal(ctx, call.params.abortSignal))
+          await parts.catch(throwIfProviders);
+        return { stream: streamOf(parts) };
+      },
     },
   });
   const [given, newest] = [model, durable].map((one) =>
@@ -99,9 +107,14 @@ export function durableModel<Other = never>(
 }
 
 /**
- * Returns the stream of a step's parts. The step's error breaks the stream. If `doStream` threw it,
- * `streamText` would only log it, and a failed or cancelled run would complete with half an answer.
+ * `streamText` gives an error of `doStream` to `onError`, and ends its streams normally. That is right
+ * for the provider's errors, but a cancelled run would complete with half an answer.
  */
+function throwIfProviders(error: unknown): void {
+  if (!(error instanceof FuseeError || error instanceof CancelledError)) throw error;
+}
+
+/** Returns the stream of a step's parts. The step's error breaks the stream. */
 function streamOf(parts: Promise<Part[]>): ReadableStream<Part> {
   return new ReadableStream({
     async start(controller) {

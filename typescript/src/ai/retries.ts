@@ -1,6 +1,8 @@
 /** What a provider's error means for the retries of its step. */
 
+import * as ai from "ai";
 import { NonRetryable, PayloadTooLarge, RetryAfter, StreamLimitExceeded } from "../errors.js";
+import { withoutFrames } from "../failures.js";
 
 const RETRY_AFTER_MS_MAX = 3_600_000;
 /** The AI SDK's errors for a request that no provider will accept. */
@@ -53,4 +55,20 @@ export function withRetryHint(error: unknown): unknown {
 /** Returns the provider's error, if `withRetryHint` has wrapped it. */
 export function withoutRetryHint(error: unknown): unknown {
   return (error instanceof NonRetryable && error.cause) || error;
+}
+
+/**
+ * Returns what the AI SDK throws after its last attempt. It would repeat the request for the error
+ * itself, which it knows by its marks. Below format level 9, a copy has none.
+ */
+export function asFinal(error: unknown): unknown {
+  const { isRetryable, message }: Hints = Object(error);
+  if (isRetryable !== true || Object.getOwnPropertySymbols(error).length === 0) return error;
+  const final = new ai.RetryError({
+    message: `Failed after all attempts. Last error: ${message}`,
+    reason: "maxRetriesExceeded",
+    errors: [error],
+  });
+  // The copy of this error keeps a cause, but not `lastError`.
+  return withoutFrames(Object.assign(final, { cause: error }));
 }

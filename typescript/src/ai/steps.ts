@@ -24,12 +24,15 @@ export function checkArguments(call: string, ctx: Steps, options: LocalStepOptio
   wireStepOptions(options);
 }
 
+export const isOwnSignal = (ctx: Steps, signal: AbortSignal | undefined): boolean =>
+  signal === undefined || signal === ctx.signal;
+
 /**
  * The AI SDK's `timeout` is a signal with a real timer, which a replay would not repeat. Its steering
  * passes a signal too, and nothing tells the two apart.
  */
 export function checkSignal(ctx: Steps, signal: AbortSignal | undefined): void {
-  if (signal === undefined || signal === ctx.signal) return;
+  if (isOwnSignal(ctx, signal)) return;
   throw new TypeError(
     "in a workflow, the AI SDK takes no timeout, and no abortSignal but ctx.signal; give the" +
       " timeout to durableModel or durableTools, or stop the call with ctx.race. It takes no" +
