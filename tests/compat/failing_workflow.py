@@ -55,7 +55,7 @@ async def note(branch: str) -> None:
 async def branch_of(ctx: Context, kind: str) -> str:
     try:
         await ctx.step(fail, kind)
-    except (pydantic.ValidationError, CLASSES["Gone"]):
+    except pydantic.ValidationError, CLASSES["Gone"]:
         return "own class"
     except StepFailed:
         return "StepFailed"
