@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -304,4 +305,22 @@ func TestTheEndOfAWorkflowReportsTheWorkThatItLoses(t *testing.T) {
 		returns(t, run, "")
 		logs(t, log, "[late-signal-handler]")
 	})
+}
+
+func TestALoserOfFirstMayFailAfterTheWorkflowsEnd(t *testing.T) {
+	t.Parallel()
+	returned := make(chan none)
+	end := sync.OnceFunc(func() { close(returned) })
+	late := func(context.Context, none) (none, error) {
+		<-returned
+		return none{}, errSoldOut
+	}
+
+	run := start(t, open(t, newConfig()), func(ctx *fusee.Context, _ int) (string, error) {
+		defer end()
+		_, err := fusee.First(ctx, fusee.StartStep(ctx, "late", late, none{}), ctx.StartSleep("", 0))
+		return "done", err
+	})
+
+	equal(t, must(run.Result(t.Context())), "done")
 }

@@ -243,7 +243,7 @@ func (x *execution) deliver(event *wire.Event) {
 // give adds a command to the turn.
 func (x *execution) give(command wire.Command) {
 	_, isStep := command.(*wire.StepCommand)
-	if x.turn.Replaying && !(isStep && x.turn.OmitSites) {
+	if x.turn.NeedsSites || x.turn.Replaying && !(isStep && x.turn.OmitSites) {
 		command.SetSite(callSite())
 	}
 	x.commands = append(x.commands, command)

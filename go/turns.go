@@ -68,6 +68,10 @@ func (s *session) takeTurn(x *execution, turn *wire.HostMessage, event *wire.Eve
 	x.isInTurn = true
 	x.mu.Unlock()
 	if !x.isDead.Load() {
+		if event.AsksClasses { // After the workflow's end, the host reports any other failure.
+			p := x.operations[event.Operation()]
+			answer.Awaited = p != nil && p.isCompared
+		}
 		done := make(chan []wire.Command, 1)
 		go x.play(turn, event, done)
 		answer.Commands, answer.Slow = s.awaitTurn(x, done)

@@ -57,6 +57,7 @@ pub(super) struct State {
     pub now: i64,
     pub is_replaying: bool,
     pub omits_sites: bool,
+    pub needs_sites: bool,
     pub should_continue: bool,
     pub patches: Option<Vec<String>>,
     /// The patches whose last answer was false.
@@ -163,6 +164,7 @@ impl Execution {
         (state.now, state.should_continue, state.is_answering) =
             (turn.now, turn.should_continue, is_answering);
         (state.is_replaying, state.omits_sites) = (turn.replaying, turn.omit_sites);
+        state.needs_sites = turn.needs_sites;
         state.patches.clone_from(&turn.patches);
         let is_dead = state.is_dead;
         drop(state);
@@ -345,7 +347,8 @@ impl State {
     }
 
     pub fn give(&mut self, command: Fields, site: Site) {
-        let needs_site = self.is_replaying && !(self.omits_sites && command.tag == "step");
+        let is_omitted = self.omits_sites && command.tag == "step";
+        let needs_site = self.needs_sites || self.is_replaying && !is_omitted;
         self.commands.push(command.site(needs_site.then(|| site.to_string())));
     }
 

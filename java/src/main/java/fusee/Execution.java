@@ -265,7 +265,8 @@ final class Execution {
 
     /** Adds a command of the code, in a replay with the line of its call. */
     void give(Message command) {
-        if (turn.message.replaying && !(turn.message.omitSites && command instanceof Wire.StepCommand)) {
+        boolean isOmitted = turn.message.omitSites && command instanceof Wire.StepCommand;
+        if (turn.message.needsSites || (turn.message.replaying && !isOmitted)) {
             command.put("site", Sites.here());
         }
         add(command);
