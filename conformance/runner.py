@@ -123,7 +123,9 @@ def drive(mode: Mode, copies: Sequence[Copy], *, rests: bool = False) -> None:
             mode.start({"code": code, "queues": queues}, has_api=has_api)
             with ExitStack() as workers:
                 if has_api:
-                    workers.callback(start_worker(f"http://{mode.api}", typed_steps()).close, 0)
+                    workers.callback(
+                        start_worker(f"http://{mode.api}", typed_steps()).close_thread, 0
+                    )
                 kills = _drive_until_kill(mode, by_root, rests)
             mode.kill()
             _read(mode.log, by_root)

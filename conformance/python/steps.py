@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import fusee
 from conformance.scenario import STOPPING
 from fusee.sdk.step import spec_of
-from fusee.step_worker.connection import StepApi
-from fusee.step_worker.worker import StepWorker
+from fusee.step_worker.api import StepApi
+from fusee.step_worker.http_worker import HttpWorker
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -27,12 +27,10 @@ class Refused(fusee.NonRetryable):
     """The error of a step that ends its retries."""
 
 
-def start_worker(url: str, steps: Iterable[Callable[..., Any]]) -> StepWorker:
+def start_worker(url: str, steps: Iterable[Callable[..., Any]]) -> HttpWorker:
     """Start what `fusee work` runs, in threads of this process."""
     specs, api = map(spec_of, steps), StepApi([url])
-    worker = StepWorker(specs, api, slots=4, on_failure=traceback.print_exception)
-    worker.start()
-    return worker
+    return HttpWorker.in_thread(specs, api, slots=4, on_failure=traceback.print_exception)
 
 
 class Steps:

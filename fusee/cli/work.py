@@ -30,9 +30,9 @@ from fusee.runtime.config_loader import load_process_config
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import StepSpec, pool_steps_in
-from fusee.step_worker.connection import StepApi, tls_context
+from fusee.step_worker.api import StepApi, tls_context
+from fusee.step_worker.http_worker import DRAIN_S, HttpWorker
 from fusee.step_worker.hung import KILL_AFTER_S
-from fusee.step_worker.worker import DRAIN_S, StepWorker
 from fusee.telemetry.export import exporting
 
 LOGGER = logger("fusee.work")
@@ -162,7 +162,7 @@ def work(
     for stop in STOP_SIGNALS:
         signal.signal(stop, on_signal)
     with exporting({"service.name": "fusee-work"}):
-        worker = StepWorker(
+        worker = HttpWorker.in_thread(
             steps,
             api,
             slots=slots,
@@ -173,9 +173,8 @@ def work(
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
         )
-        worker.start()
         end = ends.get()
-        worker.close(drain_s)
+        worker.close_thread(drain_s)
     if ready_file is not None:
         with suppress(OSError):
             ready_file.unlink()
@@ -183,7 +182,7 @@ def work(
         for stop in STOP_SIGNALS:  # The next program would not know of a signal that is handled.
             signal.signal(stop, signal.SIG_DFL)
         end = _restart(directory, variables) if ends.empty() else ends.get()
-    if worker.has_functions:
+    if worker.has_left_functions:
         _limit_exit(ExitCode.FAILED if isinstance(end, Exception) else ExitCode.OK)
     if isinstance(end, Exception):
         raise end

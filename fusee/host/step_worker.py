@@ -13,13 +13,12 @@ from fusee.host.diagnostics import actions_for_program, report
 from fusee.host.messages import incoming, outgoing
 from fusee.host.pool_attempts import run_in_program
 from fusee.io.encryption.keys import cipher_of, read_key_file
-from fusee.step_worker.connection import StepApi, tls_context
-from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
+from fusee.step_worker.api import StepApi, tls_context
+from fusee.step_worker.http_worker import DRAIN_S, HttpWorker
 lazy from fusee.host.attempts import Attempts
 lazy from fusee.host.messages.terms import WorkFields
 lazy from fusee.host.pipe import Pipe
 lazy from fusee.runtime.config import EngineConfig
-lazy from fusee.step_worker.job import Job
 
 _HUNG = (
     "a step's function goes on long after it was asked to stop, and the log names it; restart the"
@@ -39,22 +38,22 @@ class HostedStepWorker:
             raise ConfigError(f"slots must be from 1 to {STEP_SLOTS_MAX}, not {work.slots}")
         self._pipe = pipe
         self._attempts = attempts
-        self._ending: asyncio.Future[float | Exception] = pipe.loop.create_future()
+        self._ending: asyncio.Future[float | BaseException] = pipe.loop.create_future()
         """It gets the seconds to drain for, or why the step worker cannot go on."""
-        steps = [
-            ForeignStep(
-                check_name(one.pool, "pool name"), check_name(one.name, "step name"), self._run
-            )
+        run = partial(run_in_program, attempts)
+        steps = {
+            (check_name(one.pool, "pool name"), check_name(one.name, "step name")): run
             for one in work.steps
-        ]
-        self._worker = StepWorker(
+        }
+        self._worker = HttpWorker(
             steps,
             StepApi(work.urls, work.token.strip(), tls_context(work.ca_file, work.cert_file)),
+            pipe.loop,
             slots=work.slots,
             cipher=cipher_of(read_key_file(Path(work.key_file))) if work.key_file else None,
-            on_failure=self._fail,
+            on_failure=self._end,
             on_ready=self._on_ready,
-            on_hung=partial(self._fail, EngineStopped(_HUNG)),
+            on_hung=partial(self._end, EngineStopped(_HUNG)),
             kill_after_s=None if work.kill_after is None else seconds(work.kill_after),
         )
 
@@ -63,8 +62,9 @@ class HostedStepWorker:
         self._pipe.listen(self._on_message)
         self._worker.start()
         end = await self._ending
-        await asyncio.to_thread(self._worker.close, DRAIN_S if isinstance(end, Exception) else end)
-        if isinstance(end, Exception):
+        await self._worker.drain(DRAIN_S if isinstance(end, BaseException) else end)
+        self._worker.close()
+        if isinstance(end, BaseException):
             raise end
 
     def _on_message(self, message: incoming.AnyMessage) -> None:
@@ -85,19 +85,9 @@ class HostedStepWorker:
             case _:
                 self._pipe.refuse(f"`{message.__struct_config__.tag}` to a step worker")
 
-    def _end(self, end: float | Exception) -> None:
+    def _end(self, end: float | BaseException) -> None:
         if not self._ending.done():
             self._ending.set_result(end)
 
-    # ------------------------------------------------------------ in the step worker's threads
-
     def _on_ready(self) -> None:
-        opened = outgoing.Opened(actions_for_program(PROCESS.policy))
-        self._pipe.loop.call_soon_threadsafe(self._pipe.send, opened)
-
-    def _fail(self, error: Exception) -> None:
-        self._pipe.loop.call_soon_threadsafe(self._end, error)
-
-    def _run(self, job: Job) -> bytes:
-        running = run_in_program(self._attempts, job)
-        return asyncio.run_coroutine_threadsafe(running, self._pipe.loop).result()
+        self._pipe.send(outgoing.Opened(actions_for_program(PROCESS.policy)))

@@ -42,7 +42,8 @@ class ServedPools:
             serving, self._count = servings[self._count], self._count + 1
             self._runner.open_pools().note_served(serving.pools, serving.specs)
             if serving.slots and self._has_pools:
-                self._workers.append(ServedWorker(serving, self._engine))
+                self._workers.append(worker := ServedWorker(serving, self._engine))
+                worker.start()
 
     async def drain(self, drain_s: float) -> None:
         """Take no more attempts, and wait until the running ones have ended and are recorded."""

@@ -63,7 +63,7 @@ class _Stop:
 
 
 class HungFunctions:
-    """The functions that were asked to stop. The caller's lock guards it."""
+    """The functions that were asked to stop."""
 
     def __init__(self, slots: int, kill_after_s: float | None) -> None:
         self._slots = slots
@@ -87,15 +87,13 @@ class HungFunctions:
 
     def watch(
         self, job: Watched, now_s: float, *, is_refused: bool, is_harmless: bool = False
-    ) -> bool:
-        """Note a request to stop, which may be repeated. Return whether it is the only one."""
-        is_first = not self._stops
+    ) -> None:
+        """Note a request to stop, which may be repeated."""
         stop = self._stops.setdefault(job, _Stop(now_s))
         if is_refused and stop.refused_s is None:
             stop.refused_s = now_s
         if not is_harmless:
             stop.needed_s = now_s
-        return is_first
 
     def note_need(self, jobs: Container[object], now_s: float) -> None:
         """Note that other work waits for the end of these functions."""

@@ -1,7 +1,6 @@
 """Send the items that one function writes on a step worker, one request at a time (SW-5)."""
 
 import threading
-from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, cast
 lazy import asyncio
@@ -38,13 +37,24 @@ def _is_deeper(value: object, levels: int) -> bool:
     )
 
 
-class Items(ABC):
-    """The items of one call. A subclass sends them.
+class ItemSender:
+    """The items of one call. It awaits `send` with each write, in a task on the loop of `wake`.
 
+    `send` returns whether the write is recorded, and raises `EncodeError` if its body is refused.
     `on_details` gets the details of a heartbeat once the items before them are recorded (SW-8).
     """
 
-    def __init__(self, on_details: Callable[[bytes], None]) -> None:
+    def __init__(
+        self,
+        send: Callable[[bytes], Awaitable[bool]],
+        on_details: Callable[[bytes], None],
+        spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]],
+        wake: Wake,
+    ) -> None:
+        self._send = send
+        self._spawn = spawn
+        self._wake = wake
+        self._task: asyncio.Task[None] | None = None
         self._on_details = on_details
         self._added = 0
         self._held: list[tuple[int, bytes]] = []
@@ -61,10 +71,6 @@ class Items(ABC):
         """
         self.error: EncodeError | None = None
         """Why some items could not be sent. It fails the step."""
-
-    @abstractmethod
-    def _on_first(self) -> object:
-        """Begin to send, because the buffer has got an item. Called in the writer's thread."""
 
     def add(self, name: str, payload: bytes) -> bool:
         """Add an item. Return False, and add nothing, if the buffer is closed."""
@@ -84,82 +90,6 @@ class Items(ABC):
             del self._held[: len(ready)]
             self._on_details(ready[-1])
 
-    def _write_of(self, batch: list[tuple[str, bytes]]) -> bytes:
-        items = [StepItem(name, Raw(payload or b"null")) for name, payload in batch]
-        return msgspec.json.encode(StepWrite(self.written, items))
-
-    def _note_sent(self, count: int, size_bytes: int) -> bool:
-        """Take the end of a write, and return whether further ones may follow."""
-        if self.is_refused or self.error is not None:
-            self.buffer.discard()
-            return False
-        with self._lock:
-            self.written += count
-            self._release_details()
-        self.buffer.release(size_bytes)
-        return True
-
-
-class ItemSender(Items):
-    """Its first item starts a thread, which calls `send` with each write.
-
-    `send` returns whether the write is recorded, and raises `EncodeError` if its body is refused.
-    """
-
-    def __init__(self, send: Callable[[bytes], bool], on_details: Callable[[bytes], None]) -> None:
-        super().__init__(on_details)
-        self._send = send
-        self._changed = threading.Condition(self._lock)
-        self._thread: threading.Thread | None = None
-
-    def close(self) -> bool:
-        """Refuse further items, wait until all are decided, and return whether there were any."""
-        self.buffer.close()
-        if not (self.buffer.size_bytes or self._thread):
-            return False
-        self._on_first().join()
-        return True
-
-    def _on_first(self) -> threading.Thread:
-        with self._changed:
-            self._changed.notify()
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="fusee-work", daemon=True)
-                self._thread.start()
-            return self._thread
-
-    def _run(self) -> None:
-        buffer = self.buffer
-        while True:
-            with self._changed:
-                self._changed.wait_for(lambda: buffer.size_bytes or buffer.is_closed)
-            batch, size_bytes = buffer.take()
-            if not batch:
-                return
-            try:
-                self.is_refused = not self._send(self._write_of(batch))
-            except EncodeError as error:
-                self.error = error
-            if not self._note_sent(len(batch), size_bytes):
-                return
-
-
-class TaskItemSender(Items):
-    """Awaits `send` with each write, in a task that `spawn` starts on the loop of `wake`."""
-
-    def __init__(
-        self,
-        send: Callable[[bytes], Awaitable[bool]],
-        on_details: Callable[[bytes], None],
-        spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]],
-        wake: Wake,
-    ) -> None:
-        super().__init__(on_details)
-        self._send = send
-        self._spawn = spawn
-        self._wake = wake
-        self._task: asyncio.Task[None] | None = None
-
     async def close(self) -> bool:
         """Refuse further items, wait until all are decided, and return whether there were any."""
         self.buffer.close()
@@ -173,7 +103,8 @@ class TaskItemSender(Items):
         self._wake(self._start)
 
     def _start(self) -> None:
-        if self.buffer.size_bytes and not self.is_refused and (not self._task or self._task.done()):
+        is_open = not self.is_refused and self.error is None
+        if self.buffer.size_bytes and is_open and (not self._task or self._task.done()):
             self._task = self._spawn(self._run())
 
     async def _run(self) -> None:
@@ -181,6 +112,20 @@ class TaskItemSender(Items):
             batch, size_bytes = self.buffer.take()
             if not batch:
                 return
-            self.is_refused = not await self._send(self._write_of(batch))
-            if not self._note_sent(len(batch), size_bytes):
+            items = [StepItem(name, Raw(payload or b"null")) for name, payload in batch]
+            write = msgspec.json.encode(StepWrite(self.written, items))
+            is_recorded = False
+            try:
+                is_recorded = await self._send(write)
+            except EncodeError as error:
+                self.error = error
+            finally:
+                if not is_recorded:
+                    self.is_refused = self.error is None
+                    self.buffer.discard()  # A thread may be waiting for room.
+            if not is_recorded:
                 return
+            with self._lock:
+                self.written += len(batch)
+                self._release_details()
+            self.buffer.release(size_bytes)

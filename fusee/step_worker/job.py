@@ -29,7 +29,7 @@ from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import mark_unstorable
 from fusee.record.encryption.cipher import Cipher, key_id_of
 from fusee.sdk.current import CancelReason, decode_details, encode_details
-from fusee.step_worker.items import Items, check_nesting
+from fusee.step_worker.items import ItemSender, check_nesting
 from fusee.values.codec.payload import too_large
 from fusee.values.failure.brief import describe_failure
 from fusee.values.failure.encode import encode_failure
@@ -41,7 +41,6 @@ ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
 """The base64 of a larger result does not fit into a request."""
 BEAT_INTERVAL_S_MAX = 1.0
 _read_call = msgspec.json.Decoder(StepCall).decode
-_read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 
 
 class Job(ObservedStep):
@@ -64,13 +63,11 @@ class Job(ObservedStep):
         self.sent_details = b""
         """The newest details whose earlier items are all recorded."""
         self.has_beaten = self.has_ended = False
-        self.beat_at_s = 0.0
-        """From when the next heartbeat may be sent."""
         self.interrupt: Callable[[], object] | None = None
         """Cancels the task of an async function, from any thread."""
         self.runs_in: int | Awaitable[Any] | None = None
         """The ID of the thread that has called the function, or what that call has returned."""
-        self.items: Items
+        self.items: ItemSender
         """Set before the function is called."""
         self._on_beat = on_beat
 
@@ -155,14 +152,6 @@ class Job(ObservedStep):
             self._note_stop(reason)
             if self.interrupt is not None:
                 self.interrupt()
-
-    def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
-        """Return the part of a request that has a document."""
-        if self.encrypt is None:
-            if kind == "items":  # Its fields are those of the request.
-                return {"token": self.token, **_read_fields(document)}
-            return {"token": self.token, kind: Raw(document or b"null")}
-        return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 
 def outcome_of(

@@ -16,7 +16,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
-from weakref import WeakKeyDictionary, ref
 
 from fusee.sdk.current import CURRENT
 
@@ -71,11 +70,9 @@ class SharedLoop:
         self.thread_calls: set[ThreadCall] = set()
         self._thread_count = slots * THREADS_PER_SLOT
         self._threads = self._use_new_threads()
-        self._steps: WeakKeyDictionary[asyncio.Task[Any], ref[Any]] = WeakKeyDictionary()
         self._probed_s: float | None = None
         """When the loop was given a callback that it has not called yet."""
         self._is_stopped = False
-        self.loop.set_task_factory(self._create_task)
 
     def run(self) -> None:
         """Run the loop in this thread, until `stop`."""
@@ -100,8 +97,7 @@ class SharedLoop:
             self.loop.call_soon_threadsafe(self._answer_probe)
             return None
         task = asyncio.current_task(self.loop) if now_s - probed_s >= blocked_s_min else None
-        step = None if task is None else self._steps.get(task)
-        return None if step is None else step()
+        return None if task is None else task.get_context().get(CURRENT)
 
     def _answer_probe(self) -> None:
         self._probed_s = None
@@ -125,11 +121,3 @@ class SharedLoop:
         threads = _Threads(self._thread_count, self.thread_calls)
         self.loop.set_default_executor(threads)
         return threads
-
-    def _create_task(
-        self, loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any
-    ) -> asyncio.Task[Any]:
-        task: asyncio.Task[Any] = asyncio.Task(coroutine, loop=loop, **options)
-        if (step := CURRENT.get(None)) is not None:
-            self._steps[task] = ref(step)  # The step refers to its task.
-        return task

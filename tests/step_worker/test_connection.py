@@ -1,5 +1,6 @@
 """A step worker's connection reads each form of response that a proxy may send."""
 
+import asyncio
 import socket
 import threading
 import time
@@ -8,7 +9,7 @@ from contextlib import closing, suppress
 import pytest
 
 from fusee import ConfigError, EncodeError
-from fusee.step_worker.connection import Connection, StepApi
+from fusee.step_worker.api import StepApi
 
 BODY = b'{"attempts": [], "stop": ["%s"], "lease": 10.0}' % (b"t" * 20_000)
 LARGE_BYTES = 16 * 2**20
@@ -18,7 +19,15 @@ CHUNKED = b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(BODY
 PLAIN = OK + b"Server: x\r\n" + LENGTH + b"Via: y\r\n\r\n" + BODY
 
 
-def serve(listener, connections, heads):
+def post(api, route, *bodies):
+    async def post_each():
+        with closing(api):
+            return [await api.post(route, body) for body in bodies]
+
+    return asyncio.run(post_each())
+
+
+def serve(listener, connections, heads, piece_bytes=LARGE_BYTES):
     """Answer with the responses of each connection in turn, and then close it."""
     for responses in connections:
         connection, _ = listener.accept()
@@ -26,7 +35,9 @@ def serve(listener, connections, heads):
             for response in responses:
                 heads.append(b"".join(iter(reader.readline, b"\r\n")).decode())
                 assert reader.read(2) == b"{}"
-                connection.sendall(response)
+                for start in range(0, len(response), piece_bytes):
+                    connection.sendall(response[start : start + piece_bytes])
+                    time.sleep(0.0005 if start < 200 else 0)
 
 
 @pytest.mark.parametrize(
@@ -54,14 +65,16 @@ def serve(listener, connections, heads):
         "gateway",
     ],
 )
-def test_two_requests_get_their_answers(connections):
+@pytest.mark.parametrize("piece_bytes", [7, LARGE_BYTES])
+def test_two_requests_get_their_answers(connections, piece_bytes):
     heads = []
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address = f"127.0.0.1:{listener.getsockname()[1]}"
-        server = threading.Thread(target=serve, args=(listener, connections, heads), daemon=True)
+        server = threading.Thread(
+            target=serve, args=(listener, connections, heads, piece_bytes), daemon=True
+        )
         server.start()
-        with closing(Connection(StepApi([f"{address}/my app"], "secret"))) as connection:
-            answers = [connection.post("poll", {}) for _ in range(2)]
+        answers = post(StepApi([f"{address}/my app"], "secret"), "poll", {}, {})
         server.join()
 
     assert [answer.stop for answer in answers] == [["t" * 20_000]] * 2
@@ -73,8 +86,7 @@ def test_an_outage_is_reported_once(caplog):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         connections = [[b""], [b""], [PLAIN]]
         threading.Thread(target=serve, args=(listener, connections, []), daemon=True).start()
-        with closing(Connection(StepApi([f"127.0.0.1:{listener.getsockname()[1]}"]))) as connection:
-            connection.post("poll", {})
+        post(StepApi([f"127.0.0.1:{listener.getsockname()[1]}"]), "poll", {})
 
     assert caplog.text.count("[engine-unreachable]") == 1
 
@@ -95,8 +107,7 @@ def post_large(answer, timeout_s):
         api = StepApi([f"127.0.0.1:{listener.getsockname()[1]}"])
         api.timeout_s = timeout_s
         try:
-            with closing(Connection(api)) as connection:
-                return connection.post("finish", {"a": "x" * (LARGE_BYTES - len('{"a":""}'))})
+            return post(api, "finish", {"a": "x" * (LARGE_BYTES - len('{"a":""}'))})[0]
         finally:
             with suppress(OSError):
                 listener.shutdown(socket.SHUT_RDWR)

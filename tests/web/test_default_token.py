@@ -6,7 +6,6 @@ import socket
 import stat
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 
 import httpx
 import pytest
@@ -16,10 +15,11 @@ from cluster.local.ports import free_ports
 from fusee import ConfigError, Engine, WebConfig
 from fusee.io.host.user_token import create_token, read_token, token_path
 from fusee.io.net.local_users import is_own_listener
-from fusee.step_worker.connection import Connection, StepApi
+from fusee.step_worker.api import StepApi
 from fusee.web.access import AccessPolicy
 from fusee.web.default_token import LINK_S, DefaultToken
 from fusee.web.identity import AccessDenied
+from tests.step_worker.test_connection import post
 from tests.support.aio import in_loop
 from tests.support.web import Client, served_api
 
@@ -150,10 +150,9 @@ def test_a_step_worker_finds_the_token_unless_it_has_its_own():
     body = {"worker": "a", "token": f"{0:032}.{0:016}"}
     with served_api() as api:
         urls = [f"127.0.0.1:{api.port}"]
-        with closing(Connection(StepApi(urls))) as connection:
-            assert connection.post("heartbeat", body).attempts == []
-        with closing(Connection(StepApi(urls, "wrong"))) as other, pytest.raises(ConfigError):
-            other.post("heartbeat", body)
+        assert post(StepApi(urls), "heartbeat", body)[0].attempts == []
+        with pytest.raises(ConfigError):
+            post(StepApi(urls, "wrong"), "heartbeat", body)
 
 
 @needs_root

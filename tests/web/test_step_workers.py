@@ -28,8 +28,8 @@ from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
 from fusee.sdk.step import pool_steps_in, spec_of
 from fusee.server import Server
-from fusee.step_worker.connection import Connection, StepApi
-from fusee.step_worker.worker import StepWorker
+from fusee.step_worker.api import StepApi
+from fusee.step_worker.http_worker import HttpWorker
 from tests.support.aio import in_loop
 from tests.support.children import environment
 from tests.support.waiting import wait_until
@@ -248,12 +248,11 @@ def working(*ports, slots=2, keys=(), token="", drain_s=60, steps=()):
     api = StepApi([f"127.0.0.1:{port}/api/v1/" for port in ports], token)
     steps = steps or pool_steps_in(sys.modules[__name__])
     cipher = cipher_of(keys) if keys else None
-    worker = StepWorker(steps, api, slots=slots, cipher=cipher, on_failure=failures.put)
-    worker.start()
+    worker = HttpWorker.in_thread(steps, api, slots=slots, cipher=cipher, on_failure=failures.put)
     try:
         yield failures
     finally:
-        worker.close(drain_s)
+        worker.close_thread(drain_s)
 
 
 # ---------------------------------------------------------------- the step worker
@@ -412,16 +411,16 @@ def test_an_outcome_has_the_details_that_waited_for_its_last_items():
 
 @pytest.mark.slow
 def test_details_do_not_overtake_a_write_that_never_arrives(monkeypatch):
-    post, beats = Connection.post, []
+    post, beats = StepApi.post, []
 
-    def lose_writes(connection, route, body):
+    async def lose_writes(api, route, body):
         if route == "write":
-            connection._is_ended.wait()
+            await asyncio.Event().wait()
         elif route == "heartbeat":
             beats.append(bytes(body["details"]))
-        return post(connection, route, body)
+        return await post(api, route, body)
 
-    monkeypatch.setattr(Connection, "post", lose_writes)
+    monkeypatch.setattr(StepApi, "post", lose_writes)
     with served() as (engine, client):
         run = engine.start(exporting, "a", False)
         with working(client.port, drain_s=0):

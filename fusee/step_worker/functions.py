@@ -1,4 +1,4 @@
-"""Run the functions of served steps: in tasks, in threads, in step processes or in a program."""
+"""Run a step worker's functions: in tasks, in threads, in step processes or in a program."""
 
 import asyncio
 import threading
@@ -23,17 +23,16 @@ from fusee.step_worker.calling import (
     outcome_with,
 )
 from fusee.step_worker.job import Job, raised
-from fusee.step_worker.shared_loop import SharedLoop
+from fusee.step_worker.shared_loop import SharedLoop, ThreadCall
 from fusee.telemetry import has_provider
 lazy from fusee.io.host.environment import Environment
 lazy from fusee.sdk.interceptors import InterceptorChain
-lazy from fusee.step_worker.serving import Serving
+lazy from fusee.step_worker.serving import RunForeign
 
 
-class ServedJob(Job):
-    """An attempt of a pool that an engine serves. It is also a `ProcessStep`."""
+class WorkerJob(Job):
+    """An attempt that a `StepWorker` has taken. It is also a `ProcessStep`."""
 
-    uses_http = False
     spec: StepSpec
     """Set before a step process gets it."""
     is_over = False
@@ -54,50 +53,51 @@ class Interrupted(Exception):
     """A function has ended with the application: by Ctrl-C or `sys.exit` on its loop."""
 
 
-class ServedFunctions:
-    """The functions of one `Serving`. Use it on the application's loop."""
+class Functions:
+    """The functions of one step worker. Use it on that worker's loop."""
 
     def __init__(
         self,
-        serving: Serving,
+        slots: int,
         loop: asyncio.AbstractEventLoop,
         environment: Environment,
         *,
+        own_loop: bool,
         interceptors: InterceptorChain | None,
-        measure_lag: MeasureLag | None,
-        process_settings: ProcessSettings | None,
-        on_room: Callable[[], None],
+        measure_lag: MeasureLag | None = None,
+        process_settings: ProcessSettings | None = None,
     ) -> None:
-        """`on_room` is called when `is_delaying` has ended."""
-        self._steps = serving.steps
-        self._slots = serving.slots
+        """With `own_loop`, async functions share a further loop, and so cannot block `loop`."""
+        self._slots = slots
         self._loop = loop
         self._interceptors = interceptors
         self._process_settings = process_settings
-        self._on_room = on_room
+        self.on_room: Callable[[], None] = lambda: None
+        """Called when `is_delaying` has ended."""
+        self.on_abandoned: Callable[[list[ThreadCall]], None] = lambda _: None
+        """Gets the calls that a stopped function has left in threads, on the shared loop."""
         self._is_traced = has_provider()
-        self._threads = environment.make_threads(serving.slots, wake_loop(loop))
-        self._processes: ProcessPool[ServedJob] | None = None
-        self._in_threads: set[ServedJob] = set()
-        self._delayed: deque[tuple[ServedJob, asyncio.Future[None]]] = deque()
+        self._threads = environment.make_threads(slots, wake_loop(loop))
+        self._processes: ProcessPool[WorkerJob] | None = None
+        self._in_threads: set[WorkerJob] = set()
+        self._delayed: deque[tuple[WorkerJob, asyncio.Future[None]]] = deque()
         """The sync steps that wait until the node's thread is on time (ST-10)."""
         self._admission: LagAdmission | None = None
         if measure_lag is not None:
             cpu_ns, clock = self._threads.cpu_ns, environment.clock
             self._admission = LagAdmission(measure_lag, cpu_ns, loop, clock, self._admit_delayed)
-        self._shared: SharedLoop | None = None
-        if serving.own_loop:
-            self._shared = SharedLoop(serving.slots)
-            threading.Thread(target=self._shared.run, name="fusee-serve-loop", daemon=True).start()
+        self.shared: SharedLoop | None = None
+        if own_loop:
+            self.shared = SharedLoop(slots)
+            threading.Thread(target=self.shared.run, name="fusee-work-loop", daemon=True).start()
 
     @property
     def is_delaying(self) -> bool:
         """Whether attempts wait here, so that further ones should go to other step workers."""
         return bool(self._delayed)
 
-    def run(self, job: ServedJob) -> Awaitable[bytes]:
+    def run(self, job: WorkerJob, step: StepSpec | RunForeign) -> Awaitable[bytes]:
         """Call the function of an attempt, and return its outcome. Raises `Interrupted`."""
-        step = self._steps[job.name]
         if not isinstance(step, StepSpec):
             return step(job)
         if step.is_async:
@@ -111,36 +111,39 @@ class ServedFunctions:
         self._threads.close()
         if self._processes is not None:
             self._processes.close()
-        if self._shared is not None:
-            self._shared.stop()
+        if self.shared is not None:
+            self.shared.stop()
 
     # ------------------------------------------------------------ tasks
 
     async def _run_async(
-        self, job: ServedJob, spec: StepSpec, begun: Awaitable[Any] | None
+        self, job: WorkerJob, spec: StepSpec, begun: Awaitable[Any] | None
     ) -> bytes:
         running = self._await(job, spec, begun)
-        if self._shared is not None:
-            submitted = Context().run(asyncio.run_coroutine_threadsafe, running, self._shared.loop)
+        if self.shared is not None:
+            job.runs_in = job.runs_in or running  # It needs the loop even to begin.
+            submitted = Context().run(asyncio.run_coroutine_threadsafe, running, self.shared.loop)
             return await asyncio.wrap_future(submitted)
         try:
             return await self._loop.create_task(running, name="fusee-step", context=Context())
         except KeyboardInterrupt, SystemExit:  # The loop has already raised it.
             raise Interrupted from None
 
-    async def _await(self, job: ServedJob, spec: StepSpec, begun: Awaitable[Any] | None) -> bytes:
+    async def _await(self, job: WorkerJob, spec: StepSpec, begun: Awaitable[Any] | None) -> bytes:
         enter(job, is_traced=self._is_traced)
         called = call_function(job, spec, self._interceptors) if begun is None else begun
         if isinstance(called, bytes):
             return called
         value, error = await await_function(job, called)
-        if self._shared is None and error is not None and ends_process(error):
+        if self.shared is None and error is not None and ends_process(error):
             raise error  # It ends the application, as it would in a local step.
+        if self.shared is not None and job.is_stop_requested:
+            self.on_abandoned(self.shared.abandon_threads(job))
         return outcome_with(job, spec, value, error)
 
     # ------------------------------------------------------------ threads
 
-    async def _run_in_thread(self, job: ServedJob, spec: StepSpec) -> bytes:
+    async def _run_in_thread(self, job: WorkerJob, spec: StepSpec) -> bytes:
         if self._delayed or not self._admit(job):
             self._delayed.append((job, admitted := self._loop.create_future()))
             await admitted
@@ -158,13 +161,13 @@ class ServedFunctions:
         called = await ended
         return called if isinstance(called, bytes) else await self._run_async(job, spec, called)
 
-    def _call(self, job: ServedJob, spec: StepSpec) -> bytes | Awaitable[Any]:
+    def _call(self, job: WorkerJob, spec: StepSpec) -> bytes | Awaitable[Any]:
         if job.is_stop_requested or job.is_closing:
             return GIVEN_BACK
         enter(job, is_traced=self._is_traced)
         return call_function(job, spec, self._interceptors)
 
-    def _admit(self, job: ServedJob) -> bool:
+    def _admit(self, job: WorkerJob) -> bool:
         if self._admission is not None:
             # A thread that was asked to stop may hang for ever; it must not hold up all others.
             is_alone = all(other.is_stop_requested for other in self._in_threads)
@@ -179,12 +182,12 @@ class ServedFunctions:
             if not (admitted := delayed.popleft()[1]).done():
                 admitted.set_result(None)
             if not delayed:
-                self._on_room()
+                self.on_room()
 
     # ------------------------------------------------------------ step processes
 
     async def _run_in_process(
-        self, job: ServedJob, spec: StepSpec, settings: ProcessSettings
+        self, job: WorkerJob, spec: StepSpec, settings: ProcessSettings
     ) -> bytes:
         if self._processes is None:
             self._processes = ProcessPool(
