@@ -34,6 +34,7 @@ RULES_WITHOUT_A_BUG = {
     "GN-14": "It affects speed only; see `tests/node/test_idle_traffic.py`.",
     "GN-15": "`tests/node/test_idle_traffic.py` delays the replies until just too late.",
     "K-3": "`tests/embed/runs/test_repeated_starts.py` repeats a start after the log is trimmed.",
+    "K-5": "`tests/compat/test_migration.py` opens the directories that old releases have stored.",
     "N-18": "The kernel names a connection's user, so only real processes can test it.",
     "L-4": "`tests/embed/group/test_recover.py` brings a lost member back beside the new group; "
     "see also `tests/io/wal/test_read_only.py`.",

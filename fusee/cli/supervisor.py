@@ -28,7 +28,7 @@ from fusee.base.durations import seconds
 from fusee.base.logging import logger
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.io.host.environment import ThreadPeriodicCheck
-from fusee.runtime.watchdog import is_debugged
+from fusee.runtime.loop_sampler import is_debugged
 lazy from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")

@@ -24,7 +24,7 @@ from fusee.base.limits import (
     WAITING_CALLS_MAX,
     WIRE_FRAME_BYTES_MAX,
 )
-from fusee.client.waiters import fail_in_batches
+from fusee.client.pending_calls import PendingCalls, RequestLost, TooManyRequests
 from fusee.values.failure.encode import decode_failure
 from fusee.wire.calls import CallReply, CallTransport, ErrorReply, NotPrimaryReply
 from fusee.wire.session import CHECKSUM_SIZE
@@ -34,49 +34,17 @@ SEND_AGAIN_S = 0.005
 """The pause before a send is retried that found the connection's buffer full."""
 
 
-class RequestLost(Exception):
-    """No answer will come. `may_have_begun` says whether the call may have been executed."""
-
-    def __init__(self, may_have_begun: bool) -> None:
-        super().__init__()
-        self.may_have_begun = may_have_begun
-
-
-class TooManyRequests(Exception):
-    """Too many calls or bytes are already in flight; nothing was sent."""
-
-
-class _PendingCall:
-    """One forwarded call that is waiting for its answer."""
-
-    __slots__ = ("future", "is_unlimited", "parts", "size_bytes", "slot")
-
-    def __init__(
-        self,
-        slot: int,
-        size_bytes: int,
-        is_unlimited: bool,
-        future: asyncio.Future[CallReply | Unread],
-    ) -> None:
-        self.slot = slot
-        self.size_bytes = size_bytes
-        self.is_unlimited = is_unlimited
-        self.future = future
-        self.parts = bytearray()
-        """The parts received so far of an answer that is larger than a frame."""
-
-
 class PendingRequests:
     """The calls that this replica has forwarded and that are not answered yet."""
 
     def __init__(self, transport: CallTransport, loop: asyncio.AbstractEventLoop) -> None:
         self._transport = transport
         self._loop = loop
-        self._calls: dict[int, _PendingCall] = {}
-        self._last_number = 0
-        self._unlimited_count = 0
-        """How many of them have no timeout, such as waits for a run's result."""
-        self._bytes = 0
+        self._calls: PendingCalls[CallReply | Unread] = PendingCalls(
+            loop, lambda slot, number: self._send_reliably(slot, Forget(number))
+        )
+        self._counts = {False: 0, True: 0}
+        """How many calls have a timeout, and how many have none, such as waits for a result."""
         self._unsent: deque[tuple[int, bytes]] = deque()
         """`Forget` and `More` messages that wait for buffer space; at most two for each call."""
 
@@ -87,7 +55,7 @@ class PendingRequests:
 
         Raises `RequestLost` if no reply will come, and `TooManyRequests` if nothing could be sent.
         """
-        self._last_number = number = self._last_number + 1
+        number, is_unlimited = self._calls.new_number(), timeout_s is None
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
         data = encode(Call(number, timeout_ms, request))
         if len(data) > CALL_BYTES_MAX:
@@ -96,52 +64,39 @@ class PendingRequests:
                 " forwarded to the primary; send less"
             )
             raise PayloadTooLarge(text, len(data), CALL_BYTES_MAX, "call")
-        call = _PendingCall(slot, len(data), timeout_s is None, self._loop.create_future())
-        self._check_room(call)
+        self._check_room(len(data), is_unlimited=is_unlimited)
         if not self._transport.send(slot, data):
             raise RequestLost(may_have_begun=False)
-        self._count(call, 1)
-        self._calls[number] = call
+        self._counts[is_unlimited] += 1
         try:
-            reply = await call.future
-        except asyncio.CancelledError:
-            if call.future.cancelled():  # Otherwise it was lost or answered at the same time.
-                self._send_reliably(slot, Forget(number))
-            raise
+            reply = await self._calls.wait(number, len(data), slot)
         finally:
-            del self._calls[number]
-            self._count(call, -1)
+            self._counts[is_unlimited] -= 1
         if isinstance(reply, NotPrimaryReply):
             raise RequestLost(reply.may_have_begun)
         return reply
 
-    def _check_room(self, call: _PendingCall) -> None:
-        if call.is_unlimited:
-            is_full = self._unlimited_count >= WAITING_CALLS_MAX
+    def _check_room(self, size_bytes: int, *, is_unlimited: bool) -> None:
+        count = self._counts[is_unlimited]
+        if is_unlimited:
+            is_full = count >= WAITING_CALLS_MAX
         else:
-            count = len(self._calls) - self._unlimited_count
             is_full = count >= FORWARDED_CALLS_MAX or (
-                count > 0 and self._bytes + call.size_bytes > FORWARDED_CALL_BYTES_MAX
+                count > 0 and self._calls.size_bytes + size_bytes > FORWARDED_CALL_BYTES_MAX
             )
         if is_full:
             raise TooManyRequests
-
-    def _count(self, call: _PendingCall, change: int) -> None:
-        self._bytes += change * call.size_bytes
-        self._unlimited_count += change * call.is_unlimited
 
     # ------------------------------------------------------------ incoming messages
 
     def on_answer(self, slot: int, answer: Answer) -> None:
         """Complete the call that an answer belongs to. A late answer is ignored."""
-        call = self._calls.get(answer.number)
-        if call is not None and call.slot == slot and not call.future.done():
+        if (call := self._calls.waiting(answer.number, slot)) is not None:
             call.future.set_result(answer.answered)
 
     def take_part(self, slot: int, part: Part) -> Answer | None:
         """Add a part of a large answer; return the answer once it is complete. Raises `BadCall`."""
-        call = self._calls.get(part.number)
-        if call is None or call.slot != slot:
+        if (call := self._calls.waiting(part.number, slot)) is None:
             return None
         call.parts += part.data
         if len(call.parts) > ADMIN_ANSWER_BYTES_MAX:
@@ -170,15 +125,12 @@ class PendingRequests:
     def fail_lost(self, is_lost: Callable[[int], bool]) -> None:
         """Fail the calls to each slot for which `is_lost` is true, with `RequestLost`."""
         self._unsent = deque(one for one in self._unsent if not is_lost(one[0]))
-        lost = [call.future for call in self._calls.values() if is_lost(call.slot)]
-        fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
+        self._calls.fail_lost(is_lost)
 
     def stop(self, error: EngineError) -> None:
         """Fail all calls, because the engine has stopped."""
         self._unsent.clear()
-        for call in self._calls.values():
-            if not call.future.done():
-                call.future.set_exception(error)
+        self._calls.stop(error)
 
 
 class RunAt(msgspec.Struct, frozen=True):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from fusee.base.errors import EngineStopped, FuseeError, Overloaded
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, PAYLOAD_BYTES_MAX
-from fusee.client.forwarding import RequestLost, TooManyRequests
+from fusee.client.pending_calls import RequestLost, TooManyRequests
 lazy from fusee.wire.calls import StepOutcome
 
 OVERLOADED_PAUSE_S = 1.0

@@ -20,7 +20,7 @@ from fusee.base.errors import (
     Overloaded,
     RunNotFound,
 )
-from fusee.client.forwarding import RequestLost, TooManyRequests
+from fusee.client.pending_calls import RequestLost, TooManyRequests
 from fusee.client.results import ResultWaiters, within
 from fusee.client.retry_queue import RetryQueue
 from fusee.engine.runs.lookup import committed_ordinal

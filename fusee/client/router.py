@@ -19,7 +19,8 @@ from fusee.base.errors import (
     OutcomeUnknown,
 )
 from fusee.client.encryption import forward
-from fusee.client.forwarding import PendingRequests, RequestLost
+from fusee.client.forwarding import PendingRequests
+from fusee.client.pending_calls import RequestLost
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
 lazy from fusee.api.requests import Request
 lazy from fusee.client.forwarded_handler import ForwardedRequestHandler

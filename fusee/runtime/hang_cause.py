@@ -10,7 +10,7 @@ lazy import asyncio
 
 from fusee.executor.attempt import Attempt
 from fusee.runtime.blocker import find_blocker
-from fusee.runtime.watchdog import is_debugged
+from fusee.runtime.loop_sampler import is_debugged
 lazy from fusee.engine.turns.turn_monitor import TurnMonitor
 lazy from fusee.executor.runner import StepRunner
 

@@ -38,6 +38,7 @@ from fusee.loop.workflow_loop import in_workflow_code
 from fusee.runtime.backends.interface import Backend, Controller, WorkerHost
 from fusee.runtime.config import MEMORY, EngineConfig, policy_of
 from fusee.runtime.engine_block import EngineBlock
+from fusee.runtime.loop_sampler import LoopSampler
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.run_limits import child_limits_of, journal_limits_of
@@ -275,6 +276,7 @@ class Runtime:
         return EngineParts(
             loop=self.loop,
             wake_loop=self._wake_guarded,
+            sampler=LoopSampler(self.environment, self._wake_guarded),
             config=self.config,
             environment=self.environment,
             registry=self.registry,

@@ -25,6 +25,7 @@ lazy from fusee.replay.deploy_check import DeployCheck
 lazy from fusee.replay.deploy_files import DeployFiles
 lazy from fusee.runtime.config import EngineConfig
 lazy from fusee.runtime.engine_node import EngineNode
+lazy from fusee.runtime.loop_sampler import LoopSampler
 lazy from fusee.runtime.pump import Pump
 lazy from fusee.runtime.tick_scheduler import TickScheduler
 lazy from fusee.sdk.registry import Registry
@@ -36,6 +37,7 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     loop: asyncio.AbstractEventLoop
     wake_loop: Wake
     """Calls a function on `loop`, from any thread."""
+    sampler: LoopSampler
     config: EngineConfig
     environment: Environment
     registry: Registry

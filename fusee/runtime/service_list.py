@@ -6,7 +6,6 @@ service that only one kind of backend needs goes into that backend's `create_ser
 
 import sys
 from collections.abc import Callable
-from functools import partial
 lazy from pathlib import Path
 
 from fusee.base.durations import seconds
@@ -23,10 +22,7 @@ lazy from fusee.admin.socket.address import SOCKET_FILE
 lazy from fusee.admin.socket.server import AdminServer
 lazy from fusee.api.requests import Caller
 lazy from fusee.engine.core import Core
-lazy from fusee.engine.turns.turn_monitor import TurnMonitor
 lazy from fusee.executor.runner import StepRunner
-lazy from fusee.io.host.environment import Environment
-lazy from fusee.io.host.wakeup import Wake
 lazy from fusee.runtime.archive_service import ArchiveService
 lazy from fusee.runtime.backends.interface import Backend, Controller
 lazy from fusee.runtime.config import BackupConfig
@@ -66,7 +62,7 @@ class ServiceList:
             services.append(self._create_archive(config.backup))
         if config.blocked_after is not None:
             watch, after_s = parts.core.watch, seconds(config.blocked_after)
-            services.append(WatchdogService(watch, parts.environment, after_s, parts.wake_loop))
+            services.append(Watchdog(watch, parts.sampler, clock, after_s))
         if backend.directory is not None and has_admin:
             services.append(AdminSocketService(backend.directory.path, parts.create_command_target))
         if has_metrics:
@@ -137,23 +133,6 @@ class WorkerProcessService(Service):
 
     def close(self) -> None:
         self._runner.close()
-
-
-class WatchdogService(Service):
-    """Warns about code that blocks the application's loop."""
-
-    _watchdog: Watchdog
-
-    def __init__(
-        self, watch: TurnMonitor, environment: Environment, blocked_after_s: float, wake: Wake
-    ) -> None:
-        self._create = partial(Watchdog, watch, environment, blocked_after_s, wake)
-
-    def start(self) -> None:
-        self._watchdog = self._create()
-
-    def close(self) -> None:
-        self._watchdog.close()
 
 
 class AdminSocketService(Service):

@@ -186,8 +186,7 @@ class WorkerBackend:
                 self.link,
                 self._hello.worker_id,
                 loop=parts.loop,
-                wake_loop=parts.wake_loop,
-                environment=parts.environment,
+                sampler=parts.sampler,
                 exit_after=parts.config.worker.exit_after,
             )
             services.append(monitor)

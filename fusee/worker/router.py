@@ -44,11 +44,11 @@ from fusee.base.limits import (
 )
 from fusee.base.logging import logger
 from fusee.client.encryption import Send, encode_message, forward
-from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
+from fusee.client.forwarding import value_of
+from fusee.client.pending_calls import PendingCalls, RequestLost, TooManyRequests
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
 from fusee.client.stored_calls import STORES, store_call
 from fusee.client.streams import opened
-from fusee.client.waiters import fail_in_batches
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply, StepOutcome
 from fusee.wire.frame import BadFrame
@@ -97,11 +97,11 @@ class WorkerRouter(RetryingCaller):
     ) -> None:
         super().__init__(local, loop, check_usable)
         self._link = link
-        self._pending: dict[int, asyncio.Future[bytes]] = {}
-        self._last_number = 0
+        self._calls: PendingCalls[bytes] = PendingCalls(
+            loop, lambda _, number: link.send(Forget(number))
+        )
         self._counts = {False: 0, True: 0}
         """How many calls are pending or wait for room: with a time limit, and without."""
-        self._size_bytes = 0
         self._room = asyncio.Semaphore(FORWARDED_CALLS_MAX)
         self._retry_text = ""
         """The server's reason for the last call that it gave back."""
@@ -110,32 +110,26 @@ class WorkerRouter(RetryingCaller):
 
     def on_answer(self, answer: Answer) -> None:
         """Complete a call. An answer that nobody waits for is ignored."""
-        future = self._pending.get(answer.number)
-        if future is not None and not future.done():
-            future.set_result(answer.reply)
+        if (call := self._calls.waiting(answer.number)) is not None:
+            call.future.set_result(answer.reply)
             self._local.core.wakeup.has_answered = True
 
     def on_retry(self, retry: Retry) -> None:
         """Send a call again. The server holds it until its shard has an owner."""
         self._retry_text = retry.text
-        future = self._pending.get(retry.number)
-        if future is not None and not future.done():
-            future.set_exception(_Returned(retry))
+        if (call := self._calls.waiting(retry.number)) is not None:
+            call.future.set_exception(_Returned(retry))
             if not retry.fleet:  # Else the server has not held it, so the call pauses.
                 self.retry_waiting()
 
     def on_session_end(self) -> None:
         """Have the pending calls wait for the next session."""
         self._retry_text = ""
-        lost = list(self._pending.values())
-        self._pending.clear()
-        fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
+        self._calls.fail_lost(lambda _: True)
 
     def stop(self, error: EngineError) -> None:
         """Fail all calls, because the engine has stopped."""
-        for future in self._pending.values():
-            if not future.done():
-                future.set_exception(error)
+        self._calls.stop(error)
         super().stop(error)
 
     # ------------------------------------------------------------ RetryingCaller
@@ -235,23 +229,12 @@ class WorkerRouter(RetryingCaller):
         return reply
 
     async def _exchange(self, header: Call, data: bytes) -> bytes:
-        is_full = self._size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
+        is_full = self._calls.size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
         if is_full or self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
-        self._last_number = number = self._last_number + 1
-        future: asyncio.Future[bytes] = self._loop.create_future()
-        self._pending[number] = future
-        self._size_bytes += len(data)
+        number = self._calls.new_number()
         self._link.send(Call(number, header.workflow_id, data, header.code, header.source_id))
-        try:
-            return await future
-        except asyncio.CancelledError:
-            if number in self._pending and future.cancelled():
-                self._link.send(Forget(number))
-            raise
-        finally:
-            self._pending.pop(number, None)
-            self._size_bytes -= len(data)
+        return await self._calls.wait(number, len(data))
 
 
 class ClientRouter(WorkerRouter):

@@ -35,7 +35,9 @@ class Hangs:
     def sample(self, worker, samples):
         """Block the loop while the worker's monitor takes samples."""
         (monitor,) = (one for one in worker.runtime.services if isinstance(one, HangMonitor))
-        thread = threading.Thread(target=lambda: [monitor.sample() for _ in range(samples + 1)])
+        thread = threading.Thread(
+            target=lambda: [monitor._sampler.sample() for _ in range(samples + 1)]
+        )
         thread.start()
         thread.join()
 

@@ -206,7 +206,7 @@ async def test_a_run_held_for_blocking_goes_on_with_all_it_did_under_code_that_d
 async def test_nobody_looks_where_no_limit_is_meant() -> None:
     new = NewThreads()
     async with Engine.open(":memory:", workflows=[blocks], blocked_after=None):
-        assert "fusee-watchdog" not in [thread.name for thread in new()]
+        assert "fusee-sampler" not in [thread.name for thread in new()]
 
 
 @pytest.mark.parametrize("limit", [0, -1, "1ms", float("nan"), float("inf"), "soon"])
