@@ -301,7 +301,7 @@ class Attempt(ObservedStep):
     def process_fields(self) -> tuple[bytes, float | None, str, bytes]:
         """See `ProcessStep.process_fields`."""
         task = self.task
-        return task.details, task.call.heartbeat_s, task.name, task.started.headers
+        return task.details, task.call.options.heartbeat_s, task.name, task.started.headers
 
     @property
     def may_act(self) -> bool:
@@ -394,7 +394,7 @@ class Attempt(ObservedStep):
                 self.task.run_key,
                 run_key=self.task.run_key,
             )
-        if call.retry is not None:
+        if call.options.retry is not None:
             args, kwargs = self.spec.signature.copy_call(args, kwargs)
         return function(*args, **kwargs)
 

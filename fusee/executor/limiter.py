@@ -50,7 +50,7 @@ class Limiter:
         task = attempt.task
         self._waiting[task] = attempt
         task.awaits_permit = True
-        self.table.request(task, task.call.limits)
+        self.table.request(task, task.call.options.limits or ())
 
     def release(self, attempt: Attempt) -> None:
         """Return the permits of an attempt, if it has any."""

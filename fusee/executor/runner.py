@@ -216,10 +216,10 @@ class StepRunner:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self)
         spec = attempt.spec
-        is_once = task.call.at_most_once
+        is_once = task.call.options.at_most_once or False
         if (is_once or task.begun is not None) and self._fails_once(attempt):
             pass
-        elif task.call.pool and self._environment.has_pools:
+        elif task.call.options.pool and self._environment.has_pools:
             self.open_pools().start(attempt)
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
@@ -230,7 +230,7 @@ class StepRunner:
                 attempt.request_stop("cancelled")
             if not (self._namespace or self._open_namespace()).delays(attempt):
                 self._resume(attempt)
-        elif task.call.limits:
+        elif task.call.options.limits:
             self._limiter.request(attempt)
         elif is_once:
             self._queue_permitted(attempt)
@@ -258,7 +258,7 @@ class StepRunner:
         return self._namespace
 
     def _resume(self, attempt: Attempt) -> None:
-        if attempt.task.call.limits:
+        if attempt.task.call.options.limits:
             self._limiter.request(attempt)
         else:
             self._queue_permitted(attempt)
@@ -399,7 +399,7 @@ class StepRunner:
                     continue
                 if not self._admit(attempt, waiting):
                     break
-                if attempt.task.call.at_most_once:
+                if attempt.task.call.options.at_most_once:
                     self._record_begin(waiting.popleft())
                     continue
                 self._begin(waiting.popleft(), waiting)
@@ -519,7 +519,7 @@ class StepRunner:
             self._beginning = BeginningAttempts(
                 self._core, self._loop, self._reporter, self._begin_recorded, self._end_uncalled
             )
-        is_remote = bool(attempt.task.call.pool) and self._environment.has_pools
+        is_remote = bool(attempt.task.call.options.pool) and self._environment.has_pools
         return self._beginning.fails(attempt, is_remote=is_remote)
 
     def _record_begin(self, attempt: Attempt) -> None:
@@ -638,7 +638,7 @@ class StepRunner:
             return
         if attempt.has_permits:
             self.permits.started(attempt.task)  # The thread may report its start after its end.
-        if attempt.task.timeout_s or attempt.task.call.heartbeat_s:
+        if attempt.task.timeout_s or attempt.task.call.options.heartbeat_s:
             on_start = functools.partial(self._timeouts.begin, attempt)
         self._begin_thread(attempt, on_start)
 
@@ -650,7 +650,7 @@ class StepRunner:
         # keeps no reference to the attempt.
         loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
         variables.run(self._prepare_context, attempt)
-        if task.timeout_s or task.call.heartbeat_s or attempt.has_permits:
+        if task.timeout_s or task.call.options.heartbeat_s or attempt.has_permits:
             self._function_starts(attempt)
         if self._core.meter is not None and self._core.meter.step_samples_left:
             attempt.timed_since_ns = self._core.meter.begin_step_sample()
@@ -741,7 +741,7 @@ class StepRunner:
         if attempt.is_lost:
             return
         self.withdraw_begin(attempt)
-        if attempt.task.call.limits:
+        if attempt.task.call.options.limits:
             self._limiter.request(attempt)  # It has returned its permits.
         else:
             self._queue_of(attempt).appendleft(attempt)

@@ -61,7 +61,7 @@ class TimeoutMonitor:
         if timeout_s := attempt.task.timeout_s:
             attempt.deadline = self._loop.time() + timeout_s
             attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
-        if attempt.task.call.heartbeat_s:
+        if attempt.task.call.options.heartbeat_s:
             self._watch(attempt)
 
     def end(self, attempt: Attempt) -> None:
@@ -116,7 +116,7 @@ class TimeoutMonitor:
             self._forget(attempt)
 
     def _arm(self, attempt: Attempt, watch: _Watch) -> None:
-        timeout_s = attempt.task.call.heartbeat_s
+        timeout_s = attempt.task.call.options.heartbeat_s
         period_s = timeout_s / CHECKS_PER_TIMEOUT if timeout_s else record_interval_s(None)
         watch.timer = self._loop.call_later(period_s, self._check, attempt, watch)
 
@@ -124,7 +124,7 @@ class TimeoutMonitor:
         if not self._is_running(attempt):  # A thread's start may be reported after its end.
             self._forget(attempt)
             return
-        timeout_s, now_s = attempt.task.call.heartbeat_s, self._loop.time()
+        timeout_s, now_s = attempt.task.call.options.heartbeat_s, self._loop.time()
         if attempt.has_beaten:
             attempt.has_beaten, watch.silent_checks = False, 0
         else:

@@ -47,7 +47,7 @@ def awaits_only(activation: Activation, task: StepTask) -> bool:
         return False
     if len(activation.pending) > 1 or activation.run_state.inbox or machine.history is not None:
         return False
-    if task.timeout_s or task.call.heartbeat_s:
+    if task.timeout_s or task.call.options.heartbeat_s:
         return False  # The next attempt could begin before this one ends.
     return machine.position < OPERATIONS_ENOUGH and machine.size_bytes < _EARLY_BYTES_MAX
 

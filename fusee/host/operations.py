@@ -1,7 +1,9 @@
 """Call the program's operations on a run's `Context`."""
 
+import inspect
 from collections.abc import Callable
 from functools import lru_cache, partial
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -9,6 +11,7 @@ lazy from msgspec import Raw
 
 from fusee.base.durations import instant
 from fusee.base.names import check_name
+from fusee.engine.steps.step_options import NO_OPTIONS
 from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.host.attempts import OPERATION, Closures, hosted_start, hosted_step
 from fusee.host.checks import Exchange, checked_signal
@@ -20,7 +23,7 @@ from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_c
 from fusee.record.kinds import ChildScheduled
 from fusee.sdk.ops.races import catch_up
 from fusee.sdk.queues import with_queue
-from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
+from fusee.sdk.step import StepSpec, make_options, remote_step, spec_of
 from fusee.values.codec.exact import rounded
 lazy from fusee.sdk.activation import Activation
 lazy from fusee.sdk.context import Context
@@ -29,7 +32,14 @@ lazy from fusee.sdk.op import Op
 lazy from fusee.sdk.ops.children import Child
 lazy from fusee.sdk.workflow import Workflow
 
-_NOT_GIVEN = (None,) * 8
+_OPTIONS = [
+    name
+    for name in commands.Step.__struct_fields__
+    if name in {*inspect.signature(make_options).parameters, "limits"} - {"name", "pool"}
+]
+"""The fields of a step's command that are options. Its name and its pool select its spec."""
+_options_in = attrgetter(*_OPTIONS)
+_NOT_GIVEN = (None,) * len(_OPTIONS)
 _step_name = lru_cache(maxsize=1024)(partial(check_name, what="step name"))
 
 
@@ -132,27 +142,11 @@ class Operations:
     def step(self, step: Any) -> Op[Any]:
         """Return the handle of a step. Raises what the same call raises in Python."""
         name, options = _step_name(step.name), NO_OPTIONS
-        given = (
-            step.retry,
-            step.timeout,
-            step.read_only,
-            step.on_cancel,
-            step.heartbeat,
-            step.limits,
-            step.pool_timeout,
-            step.at_most_once,
-        )
-        if given != _NOT_GIVEN:
-            limits = msgspec.convert(step.limits or [], list[terms.LimitFields])
-            options = make_options(
-                None,
-                retry_of(step.retry),
-                *given[1:4],
-                heartbeat=step.heartbeat,
-                limit=[limit_of(one) for one in limits],
-                pool_timeout=step.pool_timeout,
-                at_most_once=step.at_most_once,
-            )
+        if (values := _options_in(step)) != _NOT_GIVEN:
+            given = dict(zip(_OPTIONS, values, strict=True))
+            limits = msgspec.convert(given.pop("limits") or [], list[terms.LimitFields])
+            given["retry"], given["limit"] = retry_of(step.retry), [limit_of(one) for one in limits]
+            options = make_options(**given)
         value = sent = self.delivered if step.passes_result else step.input
         if self._rounds or not step.readable:
             value = self.input_of(sent)

@@ -81,7 +81,7 @@ class StoredInputs:
             return  # The code may cancel them.
         for operation, op in pending.items():
             is_due = op.position in history.scheduled and op.position not in history.undelivered
-            if not (is_due and isinstance(op, StepOp)) or op.pool:
+            if not (is_due and isinstance(op, StepOp)) or op.options.pool:
                 continue
             value = raw_of(op.args[0]) if op.args else NO_VALUE
             match exchange(Check(0, value, step=operation)):

@@ -32,7 +32,7 @@ from fusee.sdk.registry import chain_of
 from fusee.sdk.step import TRANSACTIONAL, step
 from fusee.sdk.workflow import Workflow
 from fusee.values.codec.signature import signature_of
-lazy from fusee.engine.steps.step_task import OnCancel
+lazy from fusee.engine.steps.step_options import OnCancel
 lazy from fusee.sdk.interceptors import Interceptor
 lazy from fusee.sdk.limits import LimitOption
 lazy from fusee.sdk.retry import Duration, Retry

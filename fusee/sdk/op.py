@@ -12,7 +12,7 @@ from typing import Any, Protocol, Self, cast
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.run_rules import NEWEST_RULES, RunRules, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
-from fusee.engine.steps.step_task import OnCancel
+from fusee.engine.steps.step_options import OnCancel, StepOptions
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import OperationFuture, WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
@@ -20,8 +20,7 @@ from fusee.record.kinds import OP_TRAITS, OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import UnseenSignals
 from fusee.sdk.ops.error_classes import PythonReceiver, read_error
 from fusee.sdk.ops.read_values import payload_to_read, record_value
-from fusee.sdk.retry import Retry
-from fusee.sdk.step import StepOptions, StepSpec
+from fusee.sdk.step import StepSpec
 from fusee.values.codec.payload import Codec
 from fusee.values.codec.plan import JsonSource
 lazy from fusee.engine.runs.run_state import RunState
@@ -309,19 +308,7 @@ class WaitOp[T](Op[T]):
 class StepOp[T](Op[T]):
     """An operation that runs a step function."""
 
-    __slots__ = (
-        "args",
-        "at_most_once",
-        "heartbeat_s",
-        "kwargs",
-        "limits",
-        "on_cancel",
-        "pool",
-        "retry",
-        "spec",
-        "timeout_s",
-        "variables",
-    )
+    __slots__ = ("args", "kwargs", "on_cancel", "options", "spec", "variables")
 
     given: bytes | None = None
     """The input that the current code passes, if it differs from the recorded input."""
@@ -331,8 +318,6 @@ class StepOp[T](Op[T]):
     """See `StepCall.may_have_committed`."""
     has_hung = False
     """See `StepCall.has_hung`."""
-    pool_timeout_s: float | None = None
-    """See `StepCall.pool_timeout_s`."""
     finish: Callable[..., None] | None = None
     """See `StepCall.finish`."""
 
@@ -342,6 +327,7 @@ class StepOp[T](Op[T]):
         position: int,
         name: str,
         spec: StepSpec,
+        options: StepOptions,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> None:
@@ -357,31 +343,12 @@ class StepOp[T](Op[T]):
         self.codec = spec.result
         self.args = args
         self.kwargs = kwargs
-        self.retry: Retry | None = spec.retry
-        self.timeout_s: float | None = spec.timeout_s
-        self.heartbeat_s: float | None = spec.heartbeat_s
-        self.limits = spec.limits
-        self.pool = spec.pool
-        self.at_most_once = spec.at_most_once
-        self.read_only = spec.read_only
-        self.on_cancel: OnCancel = spec.on_cancel
+        self.options = options
+        self.read_only = options.read_only or False
+        self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.due_us = 0
         self.cancel_requested = False
         self.variables: VarContext = copy_context()
-
-    def apply_options(self, options: StepOptions) -> None:
-        """Use the options of `ctx.options` that concern attempts, instead of the step's own."""
-        self.retry = options.retry or self.retry
-        self.timeout_s = options.timeout_s or self.timeout_s
-        self.heartbeat_s = options.heartbeat_s or self.heartbeat_s
-        if options.limits is not None:
-            self.limits = options.limits
-        if options.pool is not None:
-            self.pool = options.pool
-        if options.pool_timeout_s is not None:
-            self.pool_timeout_s = options.pool_timeout_s
-        if options.at_most_once is not None:
-            self.at_most_once = options.at_most_once
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
         """Use the recorded arguments, so that one idempotency key always has one input (ST-2).

@@ -20,7 +20,7 @@ from fusee.base.errors import NonRetryable
 from fusee.base.logging import diagnose_definition, logger
 from fusee.base.names import check_name
 from fusee.engine.steps.permits import LimitUse
-from fusee.engine.steps.step_task import OnCancel
+from fusee.engine.steps.step_options import NO_OPTIONS, OnCancel, StepOptions
 from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
 from fusee.values.codec.payload import Codec
@@ -47,46 +47,13 @@ UNWRAP = "__fusee_unwrap__"
 """On such a function, this may remove the decorators that would take over its commit (DB-29)."""
 
 
-class StepOptions(msgspec.Struct, frozen=True):
-    """The options of a step, from its definition or from `ctx.options`. None means unset."""
-
-    name: str | None = None
-    retry: Retry | None = None
-    timeout_s: float | None = None
-    read_only: bool | None = None
-    on_cancel: OnCancel | None = None
-    heartbeat_s: float | None = None
-    limits: tuple[LimitUse, ...] | None = None
-    pool: str | None = None
-    pool_timeout_s: float | None = None
-    at_most_once: bool | None = None
-
-    def over(self, below: StepOptions) -> StepOptions:
-        """Return these options, with the unset ones taken from `below`."""
-        return StepOptions(
-            below.name if self.name is None else self.name,
-            below.retry if self.retry is None else self.retry,
-            below.timeout_s if self.timeout_s is None else self.timeout_s,
-            below.read_only if self.read_only is None else self.read_only,
-            self.on_cancel or below.on_cancel,
-            self.heartbeat_s or below.heartbeat_s,
-            below.limits if self.limits is None else self.limits,
-            self.pool or below.pool,
-            self.pool_timeout_s or below.pool_timeout_s,
-            below.at_most_once if self.at_most_once is None else self.at_most_once,
-        )
-
-
-NO_OPTIONS = StepOptions()
-
-
 class _Declaration(msgspec.Struct, frozen=True):
     """What `@step(...)` has attached to a callable."""
 
     options: StepOptions = NO_OPTIONS
     in_process: bool = False
     is_innermost: bool = True
-    """False if it stands above `@staticmethod` or `@classmethod`; see `_innermost_options`."""
+    """False if it stands above `@staticmethod` or `@classmethod`; see `_basic_options`."""
 
 
 def make_options(
@@ -422,24 +389,18 @@ class StepSpec:
 
     __slots__ = (
         "_basic",
-        "at_most_once",
         "database",
         "fn",
-        "heartbeat_s",
         "in_process",
         "is_async",
         "is_elsewhere",
         "is_transactional",
-        "limits",
         "name",
-        "on_cancel",
+        "options",
         "pool",
-        "read_only",
         "result",
-        "retry",
         "signature",
         "target",
-        "timeout_s",
     )
 
     def __init__(self, fn: Callable[..., Any], *, is_basic: bool = False) -> None:
@@ -455,24 +416,19 @@ class StepSpec:
         self.target: Callable[..., Any] = fn if unwrap is None else unwrap(fn)
         """The function that an attempt calls."""
         declared = _resolve_declaration(fn)
-        options = _innermost_options(fn) if is_basic else declared.options
+        options = self.options = (
+            _basic_options(fn, declared.options) if is_basic else declared.options
+        )
         self.in_process = declared.in_process
         """Whether the function runs in a step process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
-        self.pool = declared.options.pool or ""
+        self.pool = options.pool or ""
         if self.pool:
             _check_no_partial(fn)
             if self.is_transactional:
                 raise TypeError(f"the transactional step {own_name} cannot run in a pool")
         self.name = options.name or own_name
-        self.retry = options.retry
-        self.timeout_s = options.timeout_s
-        self.heartbeat_s = declared.options.heartbeat_s
-        self.limits = declared.options.limits or ()
-        self.at_most_once = bool(declared.options.at_most_once)
-        self.read_only = bool(options.read_only)
-        self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.signature = BasicSignature(fn) if is_basic else _signature_of(fn)
         self.result: Codec = self.signature.result_codec
         self._basic: StepSpec | None = None
@@ -535,13 +491,16 @@ def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
     return _Declaration(options, in_process)
 
 
-def _innermost_options(fn: Callable[..., Any]) -> StepOptions:
+def _basic_options(fn: Callable[..., Any], options: StepOptions) -> StepOptions:
     """Return the options without those on a partial, on `__call__` or above `@staticmethod`.
 
-    Format levels 1 and 2 ignore those, and their runs must replay unchanged.
+    Format levels 1 and 2 ignore those, and their runs must replay unchanged. Options that they did
+    not have apply wherever they stand.
     """
     declared = _declaration_of(_innermost(fn))
-    return declared.options if declared is not None and declared.is_innermost else NO_OPTIONS
+    inner = declared.options if declared is not None and declared.is_innermost else NO_OPTIONS
+    oldest = ("name", "retry", "timeout_s", "read_only", "on_cancel")
+    return msgspec.structs.replace(options, **{name: getattr(inner, name) for name in oldest})
 
 
 def _is_plain_object(fn: Any) -> bool:

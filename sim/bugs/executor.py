@@ -98,7 +98,7 @@ BUGS = (
         name="pool_timeout_runs_during_a_failover",
         description="The `pool_timeout` of an inherited step begins while the broker withholds it (RP-19).",
         module="fusee.executor.pools",
-        fragment="is_timed = call.pool_timeout_s and not self._is_new(remote)",
+        fragment="is_timed = call.options.pool_timeout_s and not self._is_new(remote)",
         instead="is_timed = False",
         level="pools",
         mode="group",

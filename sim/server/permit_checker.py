@@ -38,7 +38,7 @@ class SharedPermitChecker:
             for other, began in self._begun.items()
             if other is not attempt and _counts(other, *began)
         }
-        for use in attempt.task.call.limits:
+        for use in attempt.task.call.options.limits or ():
             rule, bucket = use.rule, (use.rule.name, use.key)
             holders = [other.key for other in self._begun if bucket in _buckets_of(other)]
             if not rule.per_us and len(holders) >= max(rule.size, self._sizes.get(rule.name, 0)):
@@ -57,4 +57,4 @@ def _counts(attempt: Attempt, process: WorkerProcess, session: int) -> bool:
 
 
 def _buckets_of(attempt: Attempt) -> list[tuple[str, str | None]]:
-    return [(use.rule.name, use.key) for use in attempt.task.call.limits]
+    return [(use.rule.name, use.key) for use in attempt.task.call.options.limits or ()]

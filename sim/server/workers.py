@@ -95,7 +95,7 @@ class WorkerProcess(NetworkedProcess):
                 self._suspend_now()
 
         def on_begin(attempt: Attempt) -> None:
-            if attempt.task.call.limits and attempt.asyncio_task is None:
+            if attempt.task.call.options.limits and attempt.asyncio_task is None:
                 permits.on_begin(self, attempt)
 
         runtime.runner.observe_attempts(on_begin)

@@ -114,7 +114,15 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     call: Any = op  # Also a `StepCall`; `cast` would cost a function call.
     started = run.started or run.facts()
     attempt = run.in_flight[position] = AttemptState(
-        run.workflow_id, run.ordinal, position, op.name, call, 1, call.timeout_s, started, run=run
+        run.workflow_id,
+        run.ordinal,
+        position,
+        op.name,
+        call,
+        1,
+        call.options.timeout_s,
+        started,
+        run=run,
     )
     if run.attempts and position in run.attempts:
         failed = run.attempts[position]

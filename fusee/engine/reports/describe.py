@@ -625,7 +625,7 @@ def _awaited_limits(run: RunState | FinishedRun, position: int) -> list[str]:
     attempt = run.in_flight.get(position) if isinstance(run, RunState) else None
     if attempt is None or not attempt.awaits_permit:
         return []
-    return list(dict.fromkeys(use.rule.name for use in attempt.call.limits))
+    return list(dict.fromkeys(use.rule.name for use in attempt.call.options.limits or ()))
 
 
 def text_of(payload: bytes) -> str:

@@ -26,7 +26,8 @@ from fusee.record.kinds import AttemptFailed, Outcome
 from fusee.values.failure.encode import decode_failure, encode_failure
 from fusee.values.failure.recorded import repr_of
 lazy from fusee.engine.core import Core
-lazy from fusee.engine.steps.step_task import RetryPolicy, StepTask
+lazy from fusee.engine.steps.step_options import RetryPolicy
+lazy from fusee.engine.steps.step_task import StepTask
 
 _NEVER: tuple[type[BaseException], ...] = (
     NonRetryable,
@@ -108,7 +109,7 @@ def _apply_policy(
 ) -> AttemptFailed | OpResult:
     elapsed_s = max(0, now_us - first_us) / 1e6
     try:
-        verdict = after_failure(task.call.retry, task.attempt, error, elapsed_s, random)
+        verdict = after_failure(task.call.options.retry, task.attempt, error, elapsed_s, random)
     except BaseException as broken:  # `when=` is the user's code.
         pass_on_exit(broken)
         asked = f"asked about {repr_of(error)}"

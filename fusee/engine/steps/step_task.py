@@ -9,31 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from contextvars import Context
-from typing import Any, Literal, Protocol
+from typing import Any, Protocol
 
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding
-lazy from fusee.engine.steps.permits import LimitUse
+lazy from fusee.engine.steps.step_options import OnCancel, StepOptions
 lazy from fusee.record.kinds import AttemptBegun, Started
-
-
-class RetryPolicy(Protocol):
-    """The settings of a `fusee.Retry`, with durations in seconds."""
-
-    attempts: int | None
-    initial_s: float
-    factor: float
-    max_s: float
-    jitter: float
-    within_s: float | None
-    on: tuple[type[Exception], ...]
-    never_on: tuple[type[Exception], ...]
-    when: Callable[[Exception], bool] | None
-
-
-OnCancel = Literal["wait", "try", "abandon"]
-"""What the cancellation of a step does to its running attempt; see `fusee.step`."""
 
 
 class StepCall(Protocol):
@@ -49,17 +31,7 @@ class StepCall(Protocol):
     """The context variables of the calling task."""
     read_only: bool
     on_cancel: OnCancel
-    retry: RetryPolicy | None
-    heartbeat_s: float | None
-    """The longest allowed time between two heartbeats of an attempt."""
-    limits: tuple[LimitUse, ...]
-    """The limits whose permits each attempt needs."""
-    pool: str
-    """The pool whose step workers call the function, or "" if this engine does."""
-    pool_timeout_s: float | None
-    """How long an attempt may wait for a step worker."""
-    at_most_once: bool
-    """Whether each attempt records its begin, so that it is never called twice (AO-1)."""
+    options: StepOptions
     may_have_committed: bool
     """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
     step keeps it current."""

@@ -16,7 +16,8 @@ from fusee.engine.runs.lifecycle import reload
 from fusee.engine.runs.run_state import AttemptState, Awaited, RunState
 from fusee.engine.steps.outcome_transfer import pending_attempts
 lazy from fusee.engine.core import Core
-lazy from fusee.engine.steps.step_task import OnCancel, StepCall
+lazy from fusee.engine.steps.step_options import OnCancel
+lazy from fusee.engine.steps.step_task import StepCall
 
 
 @dataclass(frozen=True, slots=True)

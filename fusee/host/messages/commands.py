@@ -6,7 +6,7 @@ import msgspec
 from msgspec import Meta, Raw
 
 from fusee.base.diagnostics.entry import Code
-from fusee.engine.steps.step_task import OnCancel
+from fusee.engine.steps.step_options import OnCancel
 from fusee.host.messages.terms import (
     NO_VALUE,
     ChildFields,

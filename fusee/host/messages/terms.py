@@ -8,7 +8,7 @@ from msgspec import UNSET, Meta, Raw, UnsetType
 from fusee.base.diagnostics.entry import Code
 from fusee.base.durations import LATEST_US
 from fusee.engine.command_types import OnConflict, Reuse
-from fusee.engine.steps.step_task import OnCancel
+from fusee.engine.steps.step_options import OnCancel
 
 PROTOCOL = 1
 FEATURES = (

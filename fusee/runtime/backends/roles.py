@@ -168,7 +168,11 @@ class RoleController:
     def _limited_attempts(self) -> list[Attempt]:
         """Return the attempts whose functions run here under a concurrency limit."""
         local = (one for one in self._runner.running if one.has_permits and not one.task.pool)
-        return [one for one in local if any(not rule.per_us for rule, _ in one.task.call.limits)]
+        return [
+            one
+            for one in local
+            if any(not rule.per_us for rule, _ in one.task.call.options.limits or ())
+        ]
 
     def _warn_of_overruns(self, attempts: list[Attempt]) -> None:
         """Warn of the functions that have outlasted the next primary's wait (LM-4)."""

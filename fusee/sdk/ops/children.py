@@ -35,7 +35,7 @@ from fusee.sdk.ops.later_calls import check_later_call
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.values.failure.recorded import summary_of
 lazy from fusee.engine.program import OpResult
-lazy from fusee.engine.steps.step_task import OnCancel
+lazy from fusee.engine.steps.step_options import OnCancel
 lazy from fusee.journal.machine import Machine
 lazy from fusee.sdk.activation import Activation
 lazy from fusee.sdk.queues import Queue, with_queue

@@ -5,17 +5,19 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.durations import to_us
 from fusee.base.errors import CompletionClosed, DecodeError
 from fusee.base.names import check_name
 from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.ops.completion import answer_in, finish_start, with_answer
+from fusee.engine.steps.step_options import StepOptions
 from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_input
 from fusee.record.kinds import OpKind, Outcome
 from fusee.sdk.op import Op, StepOp
 from fusee.sdk.ops.later_calls import check_later_call
-from fusee.sdk.step import StepOptions, StepSpec, positive_seconds, spec_of
+from fusee.sdk.step import StepSpec, positive_seconds, spec_of
 from fusee.sdk.unawaited import track_op
 from fusee.values.codec.parsed_json import rewrite_wide
 from fusee.values.codec.payload import Codec, codec_for, register_classes
@@ -99,7 +101,7 @@ def call_completion(
     codec = codec_for(value_type, where=f"the value of completion '{name}'")
     spec = _start_spec(start, codec)
     spec.signature.encode_call((Completion[Any](""),), {})
-    if spec.read_only if options.read_only is None else options.read_only:
+    if options.over(spec.options).read_only:
         raise ValueError(
             f"the start function of completion '{name}' hands out a token, so it cannot be"
             " read_only"
@@ -116,11 +118,11 @@ def call_completion(
     token = given.token(machine.facts.workflow_id, machine.facts.ordinal, position).text()
     url = None if services.public_url is None else services.public_url.rstrip("/") + ROUTE + token
     completion = Completion[Any](token, url)
-    op: CompletionOp[Any] = CompletionOp(activation, position, name, spec, (completion,), {})
-    op.apply_options(options)
+    # These options of the context concern the token's holder, and not the start function.
+    own = replace(options, heartbeat_s=None, on_cancel=None, read_only=None).over(spec.options)
+    op: CompletionOp[Any] = CompletionOp(activation, position, name, spec, own, (completion,), {})
     if spec.is_transactional and recorded is not None:
         op.may_have_committed = True
-    op.heartbeat_s = spec.heartbeat_s  # That of `options` applies to the token's holder.
     op.kind, op.codec, op.heartbeat_us = OpKind.COMPLETION, codec, given.heartbeat_us
     op.due_us = machine.recorded_due_us(position) or due_us
     activation.add_pending(op)

@@ -10,6 +10,8 @@ from contextvars import Context as VarContext
 from contextvars import ContextVar
 from typing import Any
 
+from msgspec.structs import replace
+
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import StepCancelled
 from fusee.sdk.step import spec_of
@@ -50,7 +52,7 @@ class Repetitions:
 def withhold(op: StepOp[Any]) -> None:
     """Make a step fail without a call of its function, unless the journal has its outcome."""
     op.spec, op.args, op.kwargs = spec_of(_refuse), (), {}
-    op.retry, op.limits = None, ()
+    op.options = replace(op.options, retry=None, limits=None)
 
 
 async def _refuse() -> None:

@@ -46,7 +46,7 @@ class PermitChecker:
         self._table.set_overrides = watched_change  # type: ignore[method-assign]
 
     def _on_begin(self, attempt: Attempt) -> None:
-        if not attempt.task.call.limits or attempt.asyncio_task is not None:
+        if not attempt.task.call.options.limits or attempt.asyncio_task is not None:
             return
         if attempt.task in self._earlier:
             self._earlier.remove(attempt.task)
@@ -117,7 +117,7 @@ class PermitChecker:
 
 
 def _buckets_of(task: StepTask) -> list[Bucket]:
-    return [(use.rule.name, use.key) for use in task.call.limits]
+    return [(use.rule.name, use.key) for use in task.call.options.limits or ()]
 
 
 def _count(tasks: Iterable[StepTask]) -> Counter[Bucket]:

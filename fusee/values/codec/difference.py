@@ -20,9 +20,10 @@ class Difference(IntEnum):
     """How the inputs of two calls with the same ID differ. Only `NONE` is false."""
 
     NONE = 0
-    FURTHER_FIELDS = 1
-    """One has further fields, which may be new defaults. JSON does not tell a field from the key of
-    a map, so the engine reports this. It proves no mistake, so the engine refuses nothing."""
+    UNPROVEN = 1
+    """One has further fields, which may be new defaults, or its items in another order. JSON tells
+    neither a field from the key of a map nor a set from a list, so the engine reports this. It
+    proves no mistake, so the engine refuses nothing."""
     OTHER = 2
 
 
@@ -33,10 +34,12 @@ def difference_of(
     *,
     has_arguments: bool = False,
     spans_deploy: bool = False,
+    may_have_sets: bool = False,
 ) -> Difference:
     """Compare two inputs. An argument is no field, because the caller has chosen to pass it.
 
-    With `spans_deploy`, further fields need not be empty.
+    With `spans_deploy`, further fields need not be empty. With `may_have_sets`, any array may be a
+    set, whose order differs from one process to the next.
     """
     if is_same_payload(recorded, given, rules):
         return Difference.NONE
@@ -46,8 +49,10 @@ def difference_of(
         old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
         if has_arguments and len(old) != len(new):
             return Difference.OTHER
+        if may_have_sets:
+            old, new = _sorted(old), _sorted(new)
         if _only_adds_fields(old, new, spans_deploy) or _only_adds_fields(new, old, spans_deploy):
-            return Difference.FURTHER_FIELDS
+            return Difference.UNPROVEN
     except TypeError, ValueError, RecursionError:
         pass
     return Difference.OTHER
@@ -58,6 +63,12 @@ def is_empty(value: Any) -> bool:
     if class_of(value) is dict:
         return all(map(is_empty, value.values()))
     return not value or value == _GO_ZERO_TIME
+
+
+def _sorted(value: Any) -> Any:
+    if class_of(value) is dict:
+        return {key: _sorted(value[key]) for key in sorted(value)}
+    return sorted(map(_sorted, value), key=repr) if class_of(value) is list else value
 
 
 def _only_adds_fields(old: Any, new: Any, allows_any: bool) -> bool:

@@ -319,7 +319,9 @@ class Frozen(pydantic.BaseModel, frozen=True):
 def test_options_hold_wherever_the_decorator_stands(fn: Any) -> None:
     spec = spec_of(fn)
 
-    assert [spec.name, spec.retry, spec.timeout_s, spec.read_only] == list(OPTIONS.values())
+    assert [spec.name, spec.options.retry, spec.options.timeout_s, spec.options.read_only] == list(
+        OPTIONS.values()
+    )
 
 
 def test_a_callable_object_and_a_partial_are_unchanged_and_picklable_after_a_call() -> None:
