@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from fusee.base.language import is_host
 from fusee.base.run_rules import RunRules
 from fusee.values.codec.exact import is_same_payload, plain_payload
 from fusee.values.codec.plan import class_of
@@ -34,12 +35,10 @@ def difference_of(
     *,
     has_arguments: bool = False,
     spans_deploy: bool = False,
-    may_have_sets: bool = False,
 ) -> Difference:
     """Compare two inputs. An argument is no field, because the caller has chosen to pass it.
 
-    With `spans_deploy`, further fields need not be empty. With `may_have_sets`, any array may be a
-    set, whose order differs from one process to the next.
+    With `spans_deploy`, further fields need not be empty.
     """
     if is_same_payload(recorded, given, rules):
         return Difference.NONE
@@ -49,7 +48,7 @@ def difference_of(
         old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
         if has_arguments and len(old) != len(new):
             return Difference.OTHER
-        if may_have_sets:
+        if is_host():  # Java and Rust order a set or a map differently in each process.
             old, new = _sorted(old), _sorted(new)
         if _only_adds_fields(old, new, spans_deploy) or _only_adds_fields(new, old, spans_deploy):
             return Difference.UNPROVEN

@@ -38,6 +38,22 @@ async def test_an_empty_field_is_reported_but_not_refused(default, is_rollback):
         assert await send_all(engine, first) == (False, False, "changed")
 
 
+@in_loop
+async def test_a_host_does_not_refuse_another_order_of_a_set_or_a_map(monkeypatch):
+    monkeypatch.setattr("fusee.base.language._is_host", True)
+
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        await send_all(engine, {"to": ["mail", "chat"], "cents": 5})
+
+        assert await send_all(engine, {"cents": 5, "to": ["chat", "mail"]}) == (
+            True,
+            True,
+            "changed",
+        )
+        with pytest.raises(fusee.FuseeError, match="start-input-differs"):
+            await send_all(engine, {"cents": 5, "to": ["chat", "chat"]})
+
+
 other_differences = pytest.mark.parametrize(
     ("first", "second"),
     [
