@@ -72,8 +72,8 @@ async def _until_member(group: Group, member: Member) -> int:
     while time.monotonic() < deadline:
         view, primary = await _look(group), group[await group.primary()]
         try:
-            wish = Replace(view.group_id, view.epoch, member, int(ANSWER_S * 1000))
-            epoch = epoch_of(await _ask(primary, wish))
+            request = Replace(view.group_id, view.epoch, member, int(ANSWER_S * 1000))
+            epoch = epoch_of(await _ask(primary, request))
         except NoAnswer:
             continue  # The primary failed. Retry with the next one.
         if epoch is not None:

@@ -108,6 +108,6 @@ def _refuse(core: Core, subject: str, place: str) -> None:
     """Raise `PayloadMismatch`, unless the setting `diagnostics` allows the text."""
     text = f'{subject} has the text "NaN" for a float, which passes every range check'
     finding = Finding("nan-text", f"{text}; send a number", subject, logger="fusee")
-    core.say([finding])  # The place may have the keys of the user's data.
+    core.write_log([finding])  # The place may have the keys of the user's data.
     if core.policy.stops("nan-text"):
         raise PayloadMismatch(stop_text(Finding("nan-text", f"{text}; send a number at {place}")))

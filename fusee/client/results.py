@@ -105,7 +105,7 @@ class UnobservedFailures:
         failures, self._failures = self._failures, {}
         for key, how in failures.items():
             text = f"run {key} failed, and no caller is waiting for its result: the code {how}"
-            self._core.say([Finding("unobserved-failure", text, run_key=key)])
+            self._core.write_log([Finding("unobserved-failure", text, run_key=key)])
 
 
 class ResultWaiters:

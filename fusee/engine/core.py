@@ -89,7 +89,7 @@ class CrashGuard(Protocol):
         """End the trials of runs that this reign will not execute."""
         ...
 
-    def acquit_all(self) -> None:
+    def end_trials(self) -> None:
         """End all trials, because the reign is about to end without a crash."""
         ...
 
@@ -244,7 +244,6 @@ class Core:
         "reign_began_us",
         "remote",
         "replaying",
-        "say",
         "shards",
         "signal_callers",
         "starting",
@@ -255,6 +254,7 @@ class Core:
         "wake",
         "wakeup",
         "watch",
+        "write_log",
     )
 
     def __init__(  # noqa: PLR0915 - it only lists the fields
@@ -265,7 +265,7 @@ class Core:
         steps: StepExecutor,
         load_program: Callable[[RunState, Machine], Program | Hold],
         random: RandomSource,
-        say: Callable[[Sequence[Line]], None] = _discard_lines,
+        write_log: Callable[[Sequence[Line]], None] = _discard_lines,
         diagnostics: Tracker | None = None,
         journal_limits: JournalLimits = USUAL_LIMITS,
         child_limits: ChildLimits | None = None,
@@ -294,7 +294,7 @@ class Core:
         self.wakeup = Wakeup()
         self.random = random
         """The source of the jitter in retry delays."""
-        self.say = say
+        self.write_log = write_log
         """Emits log lines. Call it through the gate, so that they report only committed state."""
         self.meter: Meter | None = None
         """Counts the work for metrics; None unless the engine has a health endpoint."""
@@ -528,9 +528,9 @@ class Core:
             )
             ticket = run.last_ticket if ticket is None else ticket
         if ticket is None:
-            self.say([finding])
+            self.write_log([finding])
         else:
-            self.gate.when(ticket, self.say, [finding])
+            self.gate.when(ticket, self.write_log, [finding])
 
     def queue(self, run: RunState) -> None:
         """Give the run a turn soon."""

@@ -227,7 +227,7 @@ class Program(Protocol):
         ...
 
     @property
-    def said(self) -> Sequence[Line]:
+    def log_lines(self) -> Sequence[Line]:
         """Log lines since the engine last took them."""
         ...
 
@@ -296,11 +296,11 @@ class Program(Protocol):
         ...
 
     def take_finding(self, finding: Finding) -> None:
-        """Add a diagnostic to `said`. If it is an error, set the machine's `mismatch` instead."""
+        """Add a diagnostic to `log_lines`. An error sets the machine's `mismatch` instead."""
         ...
 
     def take_log_lines(self) -> list[Line]:
-        """Return the lines in `said` and clear it."""
+        """Return the lines in `log_lines` and clear it."""
         ...
 
     def query(self, name: str, payload: bytes) -> bytes:

@@ -90,7 +90,7 @@ class Roles:
         """
         assert self.leads, "only the primary can hand over"
         if self._core.crash_guard is not None:
-            self._core.crash_guard.acquit_all()
+            self._core.crash_guard.end_trials()
         self.is_leaving = self._core.draining = True
         self._core.requeue_replays()
         # Every run with an outcome in its inbox is in the ready queue.
@@ -109,7 +109,7 @@ class Roles:
             return []
         self._awaited, self.is_replaced = None, role.is_replaced
         self.primary = None if role.is_replaced else role.primary
-        return self._lose() if self.leads else []
+        return self._become_backup() if self.leads else []
 
     def catch_up(self, *, is_slowed: bool = False) -> bool:
         """On a backup, apply a bounded amount of committed batches; return whether more work is
@@ -130,7 +130,7 @@ class Roles:
             fold.apply(batch)
         if awaited is not None and fold.op >= awaited.start_op - 1:
             self._check_store(awaited)
-            self._lead()
+            self._become_primary()
             return False
         is_unwound = not unwind_some(self._core, UNWOUND_MAX)
         self._scheduler.load_stored_runs(RUNS_READ_MAX)
@@ -160,7 +160,7 @@ class Roles:
                 return
         raise DamagedTable(f"the run store has applied a batch {op} that is not in the group's log")
 
-    def _lead(self) -> None:
+    def _become_primary(self) -> None:
         """Become the primary: take calls now, and replay the inherited runs gradually."""
         core, dues = self._core, self._dues
         # Programs are left only right after a deposition. A run must not have two.
@@ -176,7 +176,7 @@ class Roles:
         dues.end()
         forget_unless_served(core, core.build)
 
-    def _lose(self) -> list[StepOutcome]:
+    def _become_backup(self) -> list[StepOutcome]:
         """Become a backup: undo the undecided groups, and stop all code and step functions."""
         core = self._core
         self.leads = self.is_leaving = False

@@ -77,7 +77,7 @@ class BatchRange:
         self.damaged[self.base.op] = self.base.hash
         self.base = base
 
-    def mend(self, batch: BatchId, place: FramePosition) -> bool:
+    def repair(self, batch: BatchId, place: FramePosition) -> bool:
         """Record a new copy of a damaged batch. Return False if no such batch is damaged."""
         if self.damaged.get(batch.op) not in (batch.hash, b""):
             return False

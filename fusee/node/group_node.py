@@ -118,8 +118,8 @@ class GroupNode:
         self._lag = LagMeter()
         self._asked = 0
         """The newest confirmation token that could not be sent to the backups yet."""
-        self._known = state.table, state.guests
-        """The member table and guests that the transport knows."""
+        self._known = state.table, state.non_voters
+        """The member table and non-voters that the transport knows."""
         self._reconfigs = PendingReconfigs(self.replica)
         self._wants_mark = False
         self._expired = b""
@@ -347,8 +347,8 @@ class GroupNode:
     def _update_members(self) -> None:
         """Pass a new member table to the transport, after the messages for the old one are sent."""
         state = self.replica.state
-        if self._known != (state.table, state.guests):
-            self._known = state.table, state.guests
+        if self._known != (state.table, state.non_voters):
+            self._known = state.table, state.non_voters
             self._transport.set_members(*self._known)
         self._reconfigs.update()
 

@@ -75,7 +75,7 @@ class HandoverPolicy:
         wait."""
         state = self._state
         near_op = state.commit_op - state.limits.window_batches
-        return slot in state.roomy and state.durable.get(slot, 0) >= near_op
+        return slot in state.ready_to_lead and state.durable.get(slot, 0) >= near_op
 
     def _good_successor(self) -> int | None:
         """Return the best successor if it could run the workflows at once, else None."""

@@ -208,7 +208,7 @@ class ReplicatedCommitLog(CommitLogBase):
                 snapshot.following
             )  # Reported again once the view has begun (GN-9).
         if snapshot.leading is not None and snapshot.leading != self.role:
-            self._lead(snapshot.leading)
+            self._become_primary(snapshot.leading)
         if self._on_begun is not None and snapshot.begun_view > self.reign:
             begun, self._on_begun = self._on_begun, None
             begun()
@@ -255,7 +255,7 @@ class ReplicatedCommitLog(CommitLogBase):
         for _, then in asked:
             then(False)
 
-    def _lead(self, role: PrimaryRole) -> None:
+    def _become_primary(self, role: PrimaryRole) -> None:
         self.role, self.reign = role, role.reign
         self.committed_op = OpNumber(role.start_op - 1)
         self._undecided = []

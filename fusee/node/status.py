@@ -14,7 +14,7 @@ from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.exit_view import asks
 from fusee.vr.reconfig.learners import PendingTable, late_members
-from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
+from fusee.vr.reconfig.members import FIRST_EPOCH, NON_VOTERS_FROM
 from fusee.vr.repair import is_missing
 from fusee.vr.state import ReplicaState, ReplicaStatus
 from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
@@ -208,7 +208,7 @@ class StatusTracker:
     def coming(self) -> tuple[Member, ...]:
         """The new members in this node's pending member table."""
         state = self._state
-        members = state.wish.members if state.wish is not None else ()
+        members = state.pending_table.members if state.pending_table is not None else ()
         known = {one.incarnation for one in state.table.members}
         return tuple(one for one in members if one.incarnation not in known)
 
@@ -222,16 +222,16 @@ class StatusTracker:
     def learners(self) -> tuple[PeerStatus, ...]:
         """The status of each learner, under its future slot. Only the primary knows them."""
         state = self._state
-        wish = state.wish
-        if wish is None:
+        pending = state.pending_table
+        if pending is None:
             return ()
-        return tuple(self._learner(guest.slot, wish) for guest in state.guests)
+        return tuple(self._learner(non_voter.slot, pending) for non_voter in state.non_voters)
 
-    def _learner(self, guest: int, wish: PendingTable) -> PeerStatus:
-        heard_ns, durable_op = wish.heard_ns.get(guest), wish.durable.get(guest, -1)
+    def _learner(self, non_voter: int, pending: PendingTable) -> PeerStatus:
+        heard_ns, durable_op = pending.heard_ns.get(non_voter), pending.durable.get(non_voter, -1)
         return PeerStatus(
-            slot=guest - GUESTS_FROM,
-            is_connected=guest in self.connected,
+            slot=non_voter - NON_VOTERS_FROM,
+            is_connected=non_voter in self.connected,
             heard_ms=None if heard_ns is None else (self._clock.monotonic_ns() - heard_ns) / MS,
             acked_op=durable_op if durable_op >= 0 else None,
             lag=max(0, self._state.head_op - durable_op) if durable_op >= 0 else None,
@@ -342,7 +342,7 @@ class StatusTracker:
             fault="" if row is None else state.faults.get(row.incarnation, ""),
             echo_ms=max(0, self._clock.monotonic_ns() - echo_ns) / MS if is_primary else None,
             name=str(slot) if row is None else row.name,
-            has_room=is_primary and slot in state.roomy,
+            has_room=is_primary and slot in state.ready_to_lead,
             certificate_end_s=None if row is None else self.certificate_ends_s.get(row.incarnation),
         )
 

@@ -14,6 +14,6 @@ class Transport(Protocol):
         """Send a message now, or drop it."""
         ...
 
-    def set_members(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
-        """Connect to the members of this table and to the guests from now on."""
+    def set_members(self, table: MemberTable, non_voters: tuple[Member, ...]) -> None:
+        """Connect to the members of this table and to the non-voters from now on."""
         ...

@@ -239,7 +239,7 @@ class Runtime:
                 self.remote_versions,
                 loop,
             ).load,
-            say=partial(log_lines, self.diagnostics),
+            write_log=partial(log_lines, self.diagnostics),
             diagnostics=self.diagnostics,
             random=environment.random,
             permits=self.runner.permits,
@@ -438,9 +438,9 @@ class Runtime:
                 await asyncio.wait((self._end,))
             return
         self._closed = True
-        # An engine that a step has interrupted is draining already, and acquits no run (CL-2).
+        # An engine that a step has interrupted is draining already, and ends no trial (CL-2).
         if self.core.crash_guard is not None and not self.core.draining and self.is_ours():
-            self.core.crash_guard.acquit_all()
+            self.core.crash_guard.end_trials()
         self.core.drain()
         try:
             if self.stopped is None and self.is_ours():

@@ -26,24 +26,24 @@ class RunLog:
     """The logger of one run. It formats a message at once, and emits it when the turn is
     durable."""
 
-    __slots__ = ("_mute", "_run_key", "_say", "_take_finding")
+    __slots__ = ("_add_line", "_mute", "_run_key", "_take_finding")
 
     def __init__(
         self,
         run_key: str,
         mute: Callable[[], bool],
-        say: Callable[[int, str], None],
+        add_line: Callable[[int, str], None],
         take_finding: Callable[[Finding], None] = lambda finding: None,
     ) -> None:
-        """Create a logger that passes the level and text of each line to `say`."""
+        """Create a logger that passes the level and text of each line to `add_line`."""
         self._run_key = run_key
         self._mute = mute
-        self._say = say
+        self._add_line = add_line
         self._take_finding = take_finding
 
     def close(self) -> None:
         """Discard all further messages, because the run has left memory."""
-        self._mute, self._say, self._take_finding = _always, _discard, _discard
+        self._mute, self._add_line, self._take_finding = _always, _discard, _discard
 
     def log_unawaited(
         self,
@@ -97,7 +97,7 @@ class RunLog:
     def log(self, level: int, message: str, *args: Any) -> None:
         """Log `message % args` at a level of the `logging` module."""
         if LOGGER.isEnabledFor(level) and not self._mute():
-            self._say(level, f"{self._run_key} {_formatted(message, args)}")
+            self._add_line(level, f"{self._run_key} {_formatted(message, args)}")
 
     def debug(self, message: str, *args: Any) -> None:
         """Log `message % args` at level DEBUG."""

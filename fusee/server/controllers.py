@@ -85,14 +85,14 @@ class ServerRoles(Roles):
         super().leave()
         self._coordinator.end_reign()
 
-    def _lead(self) -> None:
+    def _become_primary(self) -> None:
         self._awaited, self.leads = None, True
         self._core.begin_reign()
         self._dues.end()
         self._fold.dues = None  # The workers have the timers.
         self._coordinator.begin_reign(self._fold, self._log.confirm)
 
-    def _lose(self) -> list[StepOutcome]:
+    def _become_backup(self) -> list[StepOutcome]:
         self.leads = self.is_leaving = False
         self._core.end_reign()
         self._coordinator.end_reign()

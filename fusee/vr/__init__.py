@@ -15,7 +15,7 @@ Terms used throughout:
 - log view: the last view whose log this replica has installed.
 - vouch: the head of the log with which the log view began.
 - slot: a replica's index in the member table. Incarnation: the random ID of its directory.
-- guest: a replica without a vote, either a learner or a replaced member.
+- non-voter: a replica without a vote, either a learner or a replaced member.
 - report: a DoViewChange message. Nack: proof that a replica never acknowledged an op.
 - bracket: the frames that atomically replace the end of a log on disk (`fusee.log.bracket`).
 - mark: a batch at which every run store makes a checkpoint.

@@ -20,7 +20,7 @@ def decide(state: ReplicaState) -> None:
 
 
 def send_heartbeat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Send a heartbeat, which carries the commit position, to all members and guests."""
+    """Send a heartbeat, which carries the commit position, to all members and non-voters."""
     state.announced_op = state.commit_op
     message = Commit(
         epoch=state.epoch,

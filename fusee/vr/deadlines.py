@@ -34,7 +34,7 @@ def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
     """Handle a tick. `late_ns` is how much later than scheduled it runs (N-12)."""
     if state.status is ReplicaStatus.NORMAL:
         if state.is_primary:
-            _lead(state, now_ns, late_ns, ready)
+            _check_primary(state, now_ns, late_ns, ready)
         else:
             _follow(state, now_ns, late_ns, ready)
     elif state.status is ReplicaStatus.VIEW_CHANGE:
@@ -85,7 +85,7 @@ def _is_due(state: ReplicaState, now_ns: int) -> bool:
     return True
 
 
-def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
+def _check_primary(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     since_ns = quorum_ns(state)
     until_ns = since_ns + state.quorum_ns
     state.tick_delay_ns = late_ns + (

@@ -153,13 +153,13 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
     state.status = ReplicaStatus.NORMAL
     state.changes.clear()
     state.undecided = state.given_up = None
-    state.guests = ()
+    state.non_voters = ()
     ready.has_new_role = True
     commit_op = min(job.commit.op, state.head_op)
     if commit_op > state.commit_op:
         set_commit(state, commit_op)
     if state.is_primary:
-        _lead(state, now_ns, ready)
+        _become_primary(state, now_ns, ready)
     else:
         state.heard_ns[state.primary] = now_ns
         acknowledge(state, ready)
@@ -167,7 +167,7 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
     return True
 
 
-def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def _become_primary(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     # An ack of an earlier view may be for batches that this view has replaced (V-8).
     state.durable = {state.slot: state.durable_op}
     state.heard_ns.clear()

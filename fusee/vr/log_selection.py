@@ -61,24 +61,24 @@ class Diverged(Exception):
 
 def choose(
     own: BatchId,
-    said: Mapping[int, DoViewChange],
+    reports: Mapping[int, DoViewChange],
     quorum: int,
     start: BatchId = NOTHING,
     given_up: UndecidedBatch | None = None,
 ) -> SelectedLog | UndecidedBatch:
     """Select the log above `own`, the new primary's commit position, or return the undecided op.
 
-    `said` maps slots to their reports for one view. It must hold at least `quorum` (f + 1) reports,
+    `reports` are those for one view, by slot. There must be at least `quorum` (f + 1) of them,
     including the new primary's. `start` is the committed batch that ended the previous epoch.
     `given_up` is a batch that an operator has abandoned: if the selection is undecided at exactly
     that batch, the log ends before it (V-14).
 
     Raises `Diverged` if the reports contradict each other.
     """
-    assert len(said) >= quorum
-    log_view = max(change.log_view for change in said.values())
-    view = _Reports(said, log_view)
-    commit = max((start, *(change.commit for change in said.values())), key=lambda one: one.op)
+    assert len(reports) >= quorum
+    log_view = max(change.log_view for change in reports.values())
+    view = _Reports(reports, log_view)
+    commit = max((start, *(change.commit for change in reports.values())), key=lambda one: one.op)
     hashes = view.canonical(start)
     links: list[BatchId] = []
     is_far = any(op not in hashes for op in range(own.op + 1, commit.op))
@@ -112,13 +112,13 @@ def reported_state(change: DoViewChange, op: int) -> ReportedState:
 class _Reports:
     """The reports of one view change, indexed for questions about single ops."""
 
-    def __init__(self, said: Mapping[int, DoViewChange], log_view: int) -> None:
-        self._said = said
+    def __init__(self, reports: Mapping[int, DoViewChange], log_view: int) -> None:
+        self._reports = reports
         self._held = {
-            slot: {held.op: held for held in change.suffix} for slot, change in said.items()
+            slot: {held.op: held for held in change.suffix} for slot, change in reports.items()
         }
         self._inside = {
-            slot: change for slot, change in said.items() if change.log_view == log_view
+            slot: change for slot, change in reports.items() if change.log_view == log_view
         }
         """The reports with the newest log view. Only their logs are followed."""
         self._start_op = max(change.vouch.op for change in self._inside.values())
@@ -135,7 +135,7 @@ class _Reports:
         and from the `prev` link of a known batch, whichever member holds it.
         """
         hashes = {start.op: start.hash}
-        for change in self._said.values():
+        for change in self._reports.values():
             _note(hashes, change.commit.op, change.commit.hash)
             for held in change.suffix:
                 if held.op <= change.commit.op:
@@ -174,7 +174,7 @@ class _Reports:
         acknowledge it.
         """
         count = 0
-        for slot, change in self._said.items():
+        for slot, change in self._reports.items():
             if _abstains(change, op) or (slot in self._inside and change.head_op >= op):
                 continue
             if slot in self._inside or op > self._start_op or change.head_op < op:
@@ -184,7 +184,7 @@ class _Reports:
     def count(self, op: int, known: bytes) -> tuple[int, int]:
         """Return how many members can read a batch, and how many prove that they never acked it."""
         haves = nacks = 0
-        for slot, change in self._said.items():
+        for slot, change in self._reports.items():
             held = self._held[slot].get(op)
             if held is not None and held.hash == known:
                 haves += held.place is not BodyState.DAMAGED

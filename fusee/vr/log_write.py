@@ -96,7 +96,7 @@ def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     if entry is not None and entry.hash == batch.hash and entry.place is BodyState.DAMAGED:
         if entry.prev not in (b"", batch.prev):
             raise Diverged(batch.op, "a repaired batch does not follow the one before it (H-9)")
-        state.tail.mend(entry, batch)
+        state.tail.repair(entry, batch)
         state.head_ts_us = max(state.head_ts_us, batch.ts_us)
         epoch_end.note(state, batch)
     elif state.lost.get(batch.op) != batch.hash:

@@ -92,7 +92,7 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
     quorum_checkpoints.on_report(state, slot, message.checkpoint)
     state.lags_ns[slot] = message.lag_ns
     clocks.on_answer(state, slot, message, now_ns)
-    (state.roomy.add if message.has_room else state.roomy.discard)(slot)
+    (state.ready_to_lead.add if message.has_room else state.ready_to_lead.discard)(slot)
     (state.unfit.add if message.is_unfit else state.unfit.discard)(slot)
     (state.drained.add if message.is_drained else state.drained.discard)(slot)
     state.missing_code_counts[slot] = message.missing_code_count
@@ -105,7 +105,7 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
 def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
     """Check an ack of the current view against the local log, and commit what a quorum holds.
 
-    The replica must be the primary, in status normal. A guest's ack does not count (M-8).
+    The replica must be the primary, in status normal. A non-voter's ack does not count (M-8).
     """
     mine = state.tail.hash_at(durable.op)
     if durable.op > state.head_op or (mine is not None and mine != durable.hash):

@@ -68,8 +68,8 @@ _OF_ANYBODY = Reminder | Introduction
 _OF_GUESTS = (
     PrepareOk | GetView | GetLog | LogRange | GetBatches | Batches | CheckpointMessage | _OF_ANYBODY
 )
-"""Messages accepted from a guest: requests, replies to this replica's requests, and learner acks.
-"""
+"""Messages accepted from a non-voter: requests, replies to this replica's requests, and the acks
+of a learner."""
 
 
 class Replica:
@@ -185,7 +185,7 @@ class Replica:
         batch = normal.propose(self.state, sections, now_us, ready, BatchKind.CHECKPOINT_MARK)
         return batch, ready
 
-    def wish(self, members: tuple[Member, ...], level: int = 0) -> bool:
+    def request_members(self, members: tuple[Member, ...], level: int = 0) -> bool:
         """Request a new member table. Return False on a backup, or if another request is open
         (M-11).
 
@@ -193,11 +193,13 @@ class Replica:
         `state.table` has these members and this level. It lapses when the view ends.
         """
         state = self.state
-        return state.is_normal and state.is_primary and learners.wish(state, members, level)
+        return (
+            state.is_normal and state.is_primary and learners.request_members(state, members, level)
+        )
 
-    def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
+    def withdraw_members(self, members: tuple[Member, ...], now_ns: int) -> Ready:
         """Cancel the request for `members`, unless its batch has been proposed already."""
-        learners.forgo(self.state, members)
+        learners.withdraw_members(self.state, members)
         return self.full_check(Ready(), now_ns)
 
     def give_up(self, batch: UndecidedBatch) -> bool:
@@ -305,7 +307,7 @@ class Replica:
         return (
             0 < message.echo_ns <= state.heard_ns.get(slot, 0)
             and message.checkpoint == state.checkpoints.reported.get(slot)
-            and message.has_room == (slot in state.roomy)
+            and message.has_room == (slot in state.ready_to_lead)
             and slot not in state.strangers
             and state.is_primary
         )
@@ -321,7 +323,7 @@ class Replica:
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
             return self.full_check(ready, now_ns)
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
-            return ready  # A guest is no member, so it must not count towards a quorum (M-8).
+            return ready  # A non-voter is no member, so it must not count towards a quorum (M-8).
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
             rollback_detection.remind(state, [slot], ready)
             return ready

@@ -120,9 +120,9 @@ class ReplicaState(LocalState, msgspec.Struct):
     """For a replica without a vote: True if it was replaced, False if it is a learner."""
     ending: MemberTable | None = None
     """The next member table, once the batch that ends the epoch is in the log, committed or not."""
-    wish: PendingTable | None = None
+    pending_table: PendingTable | None = None
     """The reconfiguration requested from this primary, with the progress of its learners."""
-    guests: tuple[Member, ...] = ()
+    non_voters: tuple[Member, ...] = ()
     """Peers that get the same messages as members but have no vote: learners, and replaced members
     until the first view of this epoch has begun here.
     """
@@ -262,7 +262,7 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Whether the local run store is far behind and makes no progress, so new work would wait."""
     is_disk_hung: bool = False
     """Whether a write to the local log has not returned for seconds."""
-    roomy: set[int] = set()
+    ready_to_lead: set[int] = set()
     """The backups whose last ack said that they could lead at once (GN-10)."""
     is_unfit: bool = False
     """Whether the local engine could not run the workflows. The replica still votes (GN-20)."""
@@ -332,15 +332,15 @@ class ReplicaState(LocalState, msgspec.Struct):
 
     @property
     def listeners(self) -> list[int]:
-        """Slots of all recipients of broadcasts: the other members and the guests."""
+        """Slots of all recipients of broadcasts: the other members and the non-voters."""
         slots = self.others
-        for guest in self.guests:
-            slots.append(guest.slot)
+        for non_voter in self.non_voters:
+            slots.append(non_voter.slot)
         return slots
 
     @property
     def has_vote(self) -> bool:
-        """Whether this replica is a member of the epoch. Learners and guests are not (M-4, M-8)."""
+        """Whether this replica is a member of the epoch. A non-voter is not (M-4, M-8)."""
         return self.slot < self.member_count
 
     @property

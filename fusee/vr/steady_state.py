@@ -44,5 +44,5 @@ def _leads_undisturbed(state: ReplicaState) -> bool:
         and state.commit_op >= state.barrier_op
         and not state.has_lost_right
         and not state.reads
-        and state.wish is None
+        and state.pending_table is None
     )

@@ -170,7 +170,7 @@ class LogTail:
             entry.hash = batch.hash
             self._entries[batch.op - self.base.op].prev = batch.hash
 
-    def mend(self, entry: Entry, batch: Batch) -> None:
+    def repair(self, entry: Entry, batch: Batch) -> None:
         """Restore the body of a damaged entry.
 
         Its `prev` reveals the previous batch's hash (H-9).

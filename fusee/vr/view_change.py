@@ -42,7 +42,7 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.suspect_until_ns = 0
     state.changes.clear()
     state.clocks_us.clear()
-    state.roomy.clear()
+    state.ready_to_lead.clear()
     state.unfit.clear()
     state.drained.clear()
     state.missing_code_counts.clear()
@@ -51,8 +51,8 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.reporting.restart()
     state.early.clear()
     state.echo_ns = 0  # It was a time on the previous primary's clock.
-    if state.wish is not None:
-        state.wish, state.guests = None, ()
+    if state.pending_table is not None:
+        state.pending_table, state.non_voters = None, ()
     if state.job is not None and not state.job.is_under_way:
         state.job = None
     save(state, ready)
@@ -169,7 +169,7 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     choice = choose(state.commit, believed, state.quorum, start, given_up)
     if isinstance(choice, UndecidedBatch):
         state.undecided = choice
-        state.opinions = {s: reported_state(said, choice.op) for s, said in believed.items()}
+        state.opinions = {s: reported_state(report, choice.op) for s, report in believed.items()}
     if isinstance(choice, SelectedLog) and choice.is_far:
         view = _next_up_to_date_view(state, believed, choice.commit)
         if view is not None:
@@ -189,7 +189,7 @@ def _next_up_to_date_view(
     before this replica has caught up anyway.
     """
     near_op = commit.op - state.limits.window_batches
-    near = [slot for slot, said in believed.items() if said.commit.op >= near_op]
+    near = [slot for slot, report in believed.items() if report.commit.op >= near_op]
     if state.slot in near or len(near) < state.quorum:
         return None
     return state.view + min((slot - state.view) % state.member_count for slot in near)

@@ -146,7 +146,7 @@ BUGS = (
         scenario="copies_do_not_hide_what_was_last",
     ),
     Bug(
-        name="guests_end_with_the_process",
+        name="non_voters_end_with_the_process",
         description="A replica that restarts before its epoch has begun no longer admits the replaced members (M-6).",
         module="fusee.io.wal.replica",
         fragment="outside=dropped if is_member else own,",

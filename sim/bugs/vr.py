@@ -983,10 +983,10 @@ BUGS = (
         description="A view change chooses the longest log, regardless of its log view.",
         module="fusee.vr.log_selection",
         fragment="""\
-    log_view = max(change.log_view for change in said.values())
+    log_view = max(change.log_view for change in reports.values())
 """,
         instead="""\
-    log_view = max(said.values(), key=lambda change: change.head_op).log_view
+    log_view = max(reports.values(), key=lambda change: change.head_op).log_view
 """,
         level="protocol",
         scenario="the_newest_log_view_wins",
@@ -1347,7 +1347,7 @@ BUGS = (
         fragment="        and state.commit_op >= state.barrier_op\n",
         instead="""\
         and state.commit_op >= state.barrier_op
-        and state.table.members[state.slot] in state.wish.members
+        and state.table.members[state.slot] in state.pending_table.members
 """,
         level="protocol",
         scenario="a_replaced_primary_steps_back",
@@ -1366,7 +1366,7 @@ BUGS = (
         name="vr_replaced_are_forgotten",
         description="The replaced members are not asked for the end of their epoch (M-6).",
         module="fusee.vr.reconfig.epochs",
-        fragment="    state.guests = before.without(state.table)\n",
+        fragment="    state.non_voters = before.without(state.table)\n",
         instead="",
         level="protocol",
         scenario="replaced_members_still_answer",
@@ -1416,13 +1416,13 @@ BUGS = (
         name="vr_newcomers_decide_their_coming",
         description="A new member counts in the quorum that commits its own admission (M-4).",
         module="fusee.vr.reconfig.learners",
-        fragment="        state.wish.durable[guest] = message.durable.op\n",
+        fragment="        state.pending_table.durable[non_voter] = message.durable.op\n",
         instead="""\
-        state.wish.durable[guest] = message.durable.op
+        state.pending_table.durable[non_voter] = message.durable.op
         if state.ending is not None:
             from fusee.vr.commit import decide
 
-            state.durable[guest] = message.durable.op
+            state.durable[non_voter] = message.durable.op
             decide(state)
 """,
         level="protocol",
@@ -1439,23 +1439,23 @@ BUGS = (
         scenario="shrinking_waits_for_those_that_stay",
     ),
     Bug(
-        name="vr_two_wishes",
+        name="vr_two_requests_for_members",
         description="A second membership request replaces the first (M-11).",
         module="fusee.vr.reconfig.learners",
-        fragment="        return state.wish.members == members and state.wish.format_level == level\n",
+        fragment="        return state.pending_table.members == members and state.pending_table.format_level == level\n",
         instead="""\
-        state.wish.members = members
+        state.pending_table.members = members
         return True
 """,
         level="protocol",
         scenario="members_change_one_after_another",
     ),
     Bug(
-        name="vr_wishes_outlive_their_operator",
+        name="vr_requests_outlive_their_operator",
         description="A membership request stays in force after its operator has stopped waiting (M-12).",
         module="fusee.vr.reconfig.learners",
-        fragment="    if state.wish is not None and state.wish.members == members and state.ending is None:\n",
-        instead="    if False:\n",
+        fragment="        and state.pending_table.members == members\n        and state.ending is None\n",
+        instead="        and False\n",
         level="protocol",
         scenario="a_late_learner_does_not_join",
     ),
@@ -1662,7 +1662,7 @@ BUGS = (
         name="vr_copies_not_distinguished",
         description="Two copies of one directory may take part at the same time (L-5).",
         module="fusee.vr.rollback_detection",
-        fragment="said.boot > state.boot or not _is_own_start(state, said)",
+        fragment="watermark.boot > state.boot or not _is_own_start(state, watermark)",
         instead="False",
         level="protocol",
         scenario="two_copies_do_not_speak",

@@ -44,16 +44,18 @@ class ReconfigHarness(ProtocolHarness):
 
     def ask(self, leader: int, *new: int) -> bool:
         """Ask a primary to make these learners members. Return whether it accepts the request."""
-        return self.members[leader].wish(self._with(new))
+        return self.members[leader].request_members(self._with(new))
 
     def remove(self, leader: int, *removed: int) -> bool:
         """Ask a primary to remove members. Return whether it accepts the request."""
         incarnations = [self.members[member].disk.incarnation for member in removed]
-        return self.members[leader].wish(after_removing(self.table.members, incarnations))
+        return self.members[leader].request_members(
+            after_removing(self.table.members, incarnations)
+        )
 
-    def forgo(self, leader: int, *new: int) -> None:
+    def withdraw_members(self, leader: int, *new: int) -> None:
         """Withdraw a request that was made with `ask`."""
-        self.members[leader].forgo(self._with(new))
+        self.members[leader].withdraw_members(self._with(new))
 
     def _with(self, new: tuple[int, ...]) -> tuple[Row, ...]:
         rows = list(self.table.members)

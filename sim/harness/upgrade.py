@@ -28,7 +28,7 @@ class UpgradeHarness(ReconfigHarness):
 
     def finalize(self, leader: int) -> None:
         """Ask a primary to raise the format level."""
-        is_taken = self.members[leader].wish(self.table.members, NEWEST_LEVEL)
+        is_taken = self.members[leader].request_members(self.table.members, NEWEST_LEVEL)
         self.expect(is_taken, "the primary does not take the request")
 
     def levels(self, *members: int) -> set[int]:

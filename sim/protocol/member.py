@@ -146,7 +146,7 @@ class Member:
     def update_members(self) -> None:
         """Go by the replica's table of members from now on."""
         state = self.state
-        rows = state.guests + state.table.members
+        rows = state.non_voters + state.table.members
         if rows != self._met:
             self._met = rows
             self.numbers = {row.slot: row.incarnation for row in rows}
@@ -257,18 +257,18 @@ class Member:
         self._do(ready)
         return True
 
-    def wish(self, members: tuple[Row, ...], level: int = 0) -> bool:
+    def request_members(self, members: tuple[Row, ...], level: int = 0) -> bool:
         """Let an operator ask for members or a level; say whether this one sees to it."""
         if self.replica is None or self.paused_until_ns > self.world.now_ns:
             return False
-        is_taken = self.replica.wish(members, level)
+        is_taken = self.replica.request_members(members, level)
         self.update_members()
         return is_taken
 
-    def forgo(self, members: tuple[Row, ...]) -> None:
+    def withdraw_members(self, members: tuple[Row, ...]) -> None:
         """Let nobody wait for these members any more."""
         assert self.replica is not None
-        self._do(self.replica.forgo(members, self.now_ns))
+        self._do(self.replica.withdraw_members(members, self.now_ns))
 
     def _end_epoch(self) -> None:
         """Let the epoch end when its primary may."""

@@ -74,7 +74,7 @@ class _ProcessIo:
             member.world.checkers.proposed(member, batch)
         member.world.send(member.slot, slot, message)
 
-    def set_members(self, table: MemberTable, guests: tuple[Row, ...]) -> None:
+    def set_members(self, table: MemberTable, non_voters: tuple[Row, ...]) -> None:
         """Go by another table of members."""
         self._member.update_members()
 
@@ -216,12 +216,12 @@ class NodeMember(Member):
             self.node.hand_over(slot)
             self._after_input()
 
-    def wish(self, members: tuple[Row, ...]) -> bool:
+    def request_members(self, members: tuple[Row, ...]) -> bool:
         """Let an operator ask for other members; what comes of it is seen in the tables."""
         if self.is_awake:
             self.node.change(members, lambda is_done: None)
             self._after_input()
-        return self.is_awake and self.state.wish is not None
+        return self.is_awake and self.state.pending_table is not None
 
     def finish(self, life: int, duty: Duty) -> None:
         """A write has ended, if its process still lives."""

@@ -119,4 +119,4 @@ class Operator:
 
     def _ask(self) -> None:
         for member in self._world.members:
-            member.wish(self._wanted)
+            member.request_members(self._wanted)

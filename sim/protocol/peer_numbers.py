@@ -1,7 +1,7 @@
 """Map a sender to the peer number that the receiver uses for it, as real connections do (L-2).
 
-A replica addresses peers by their numbers in its own table of members and guests. A sender has the
-number that the *receiver's* table gives its incarnation. A sender that is not in that table is
+A replica addresses peers by their numbers in its own table of members and non-voters. A sender has
+the number that the *receiver's* table gives its incarnation. A sender that is not in that table is
 admitted only if it knows a later table (M-5).
 """
 

@@ -76,7 +76,7 @@ class CheckedNode(GroupNode):
             found = replace(found, decided_op=news.decided_op, ts_us=news.ts_us)
         has_work = (
             (found, twin.may_act) != (news, self.may_act)
-            or self._known != (state.table, state.guests)
+            or self._known != (state.table, state.non_voters)
             or not state.is_steady
             or twin._begin_pending()
         )

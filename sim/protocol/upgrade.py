@@ -79,7 +79,7 @@ class Upgrade:
             if table.format_level == NEWEST_LEVEL:
                 if not world.is_peace:
                     world.marks.hit("upgrade:raised-in-faults")
-            elif member.wish(table.members, NEWEST_LEVEL):
+            elif member.request_members(table.members, NEWEST_LEVEL):
                 self._reconnect(member)
                 world.later(WAIT_NS, self._withdraw, member)
         world.later(WAIT_NS + 1 + int(self._random.random() * 2 * WAIT_NS), self._ask)
@@ -95,4 +95,4 @@ class Upgrade:
 
     def _withdraw(self, member: Member) -> None:
         if member.is_up and not member.is_paused:
-            member.forgo(member.state.table.members)
+            member.withdraw_members(member.state.table.members)

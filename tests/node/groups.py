@@ -124,7 +124,7 @@ class Desk:
         self.sent.append((slot, message))
         self.group.carry(self.slot, slot, message)
 
-    def set_members(self, table: object, guests: object) -> None:
+    def set_members(self, table: object, non_voters: object) -> None:
         """Do nothing: the members of these groups keep their slots."""
 
     def append(self, payload: bytes) -> int:

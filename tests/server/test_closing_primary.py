@@ -22,7 +22,7 @@ async def test_the_replica_that_is_not_drained_succeeds_a_closing_primary(tmp_pa
         status = await ask(address, GetStatus(), timeout_s=60)
         await ask(address, Drain(status.group_id), timeout_s=60)
         state = group.sites[old].server.runtime.backend.inner.thread.node.replica.state
-        await until(lambda: state.drained == {slot} and len(state.roomy) == 2)
+        await until(lambda: state.drained == {slot} and len(state.ready_to_lead) == 2)
 
         await group.sites.pop(old).server.close()
 

@@ -39,10 +39,10 @@ def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
 
         assert play.group.primary is sound
         state = sound.node.node.replica.state
-        assert not state.roomy
+        assert not state.ready_to_lead
         first.is_store_hanging = in_line.is_store_hanging = False
         await play.sleep(1)
-        assert len(state.roomy) == 2
+        assert len(state.ready_to_lead) == 2
 
     play.run(story())
     play.check()

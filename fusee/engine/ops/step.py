@@ -174,9 +174,10 @@ def is_lost(task: StepTask) -> bool:
 
 
 def is_superseded(task: StepTask) -> bool:
-    """Return whether an attempt's run goes on without it, although nothing has cancelled the step.
+    """Return whether another call has replaced an attempt that is asked to stop.
 
-    The call of an earlier primary has ended first, or this call's items were lost on their way.
+    The workflow has then not cancelled the step. Either the call of an earlier primary has ended
+    first, or this call's items were lost on their way, so that the step is called again.
     """
     assert type(task) is AttemptState
     is_replaced = is_lost(task) and task.run.is_open and task.call.finish is None

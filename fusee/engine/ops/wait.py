@@ -241,7 +241,7 @@ def check_readable(core: Core, run: RunState, signals: Signals, signal: SignalRe
         hold_for(core, run, mismatch)  # A host's program has not answered.
     elif refusals and core.policy.stops("unreadable-signal", is_strict=True):
         text = f"{run.key} cannot decode the signal {signal.name!r}, so it was not sent"
-        core.say([Finding("unreadable-signal", text, signal.name, run.key, is_strict=True)])
+        core.write_log([Finding("unreadable-signal", text, signal.name, run.key, is_strict=True)])
         why = _shown(core, next(iter(refusals.values())))
         finding = Finding("unreadable-signal", f"{text}: {why}")
         raise CommandRefusal(PayloadMismatch(stop_text(finding)), run.last_ticket)

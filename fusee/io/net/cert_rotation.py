@@ -73,7 +73,7 @@ class CertRotation:
         assert peer is not None
         if peer.slot < me.slot:
             await asyncio.wait((old.gone,), timeout=LATER_S)
-        row = next((one for one in (*me.members, *me.guests) if one.slot == peer.slot), None)
+        row = next((one for one in (*me.members, *me.non_voters) if one.slot == peer.slot), None)
         if row is not None and not old.gone.done():
             address = split_address(row.address)
             new = await self._peers.call_once(peer.slot, peer.purpose, *address)

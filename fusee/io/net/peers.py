@@ -37,7 +37,7 @@ from fusee.io.net.peer_connection import HELLO_S, PeerConnection
 from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.io.net.tls import Tls, peer_expires_at_s, reason_of
 from fusee.vr.messages import AnyMessage, encode
-from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM, MemberTable
+from fusee.vr.reconfig.members import FIRST_EPOCH, NON_VOTERS_FROM, MemberTable
 from fusee.wire.hello import LocalIdentity, Purpose, in_epoch, number_of
 from fusee.wire.session import ReceivedMessage, Session, message_frame
 lazy from fusee.base.measurements import PeerTraffic
@@ -197,19 +197,19 @@ class Peers:
 
     def _may_have(self, slot: int, purpose: Purpose) -> bool:
         """Return whether such a connection is allowed. Only members exchange forwarded calls."""
-        return purpose is Purpose.PROTOCOL or (self._rpc is not None and slot < GUESTS_FROM)
+        return purpose is Purpose.PROTOCOL or (self._rpc is not None and slot < NON_VOTERS_FROM)
 
-    def set_members(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
+    def set_members(self, table: MemberTable, non_voters: tuple[Member, ...]) -> None:
         """Switch to a new member table, and keep the connections to replicas that are still in it.
 
         A removed replica is disconnected and refused from now on (L-2). So is a replica that cannot
         read the table's format level (K-4). A connection for calls belongs to a slot, so it is
         replaced if its member gets another one (M-14).
         """
-        self.me = replace(in_epoch(self.me, table), guests=guests)
+        self.me = replace(in_epoch(self.me, table), non_voters=non_voters)
         self._up = {}
         moved: list[tuple[int, int]] = []
-        known = {row.incarnation for row in (*table.members, *guests)}
+        known = {row.incarnation for row in (*table.members, *non_voters)}
         for gone in self.certificate_ends_s.keys() - known:
             del self.certificate_ends_s[gone]
         for connection in list(self._all):
@@ -217,7 +217,7 @@ class Peers:
             before = connection.session.peer
             if before is None:
                 continue
-            slot = before.slot % GUESTS_FROM
+            slot = before.slot % NON_VOTERS_FROM
             number = number_of(self.me, slot, before.incarnation, before.purpose)
             is_stranger = before.incarnation not in known and before.epoch <= table.epoch
             may_stay = (
@@ -240,7 +240,7 @@ class Peers:
             if new >= 0:
                 self._owner.on_connected(new)
         own = self.me.own.address if self.me.own is not None else ""
-        rows = [row for row in (*table.members, *guests) if row.address != own]
+        rows = [row for row in (*table.members, *non_voters) if row.address != own]
         self.call({row.slot: split_address(row.address) for row in rows})
 
     def tick(self) -> None:
@@ -487,7 +487,9 @@ class Peers:
     def _rpc_of(self, connection: PeerConnection) -> RpcTransport | None:
         """Return the RPC transport if this connection carries forwarded calls, else None."""
         peer = connection.session.peer
-        is_theirs = peer is not None and peer.purpose is Purpose.CALLS and peer.slot < GUESTS_FROM
+        is_theirs = (
+            peer is not None and peer.purpose is Purpose.CALLS and peer.slot < NON_VOTERS_FROM
+        )
         return self._rpc if is_theirs else None
 
     def on_handler_error(self, error: BaseException) -> None:

@@ -334,7 +334,7 @@ class ReplicaLog(QueuedLog):
         places: list[FramePosition] = []
         frame = batch_frame(batch, content.log_gen, self.superblock.log_view)
         yield from self._write_frames([frame, self._new_seal()], places)
-        content.log.mend(identity_of(batch), places[0])
+        content.log.repair(identity_of(batch), places[0])
         content.log.name(BatchId(batch.op - 1, batch.prev))
         self.rewritten += 1
 

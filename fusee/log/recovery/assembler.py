@@ -95,7 +95,7 @@ class LogAssembler:
             stretch = self.content.log
         if envelope.op <= stretch.head.op:
             stretch.name(before)
-            if batch is None or not stretch.mend(identity, place):
+            if batch is None or not stretch.repair(identity, place):
                 return
         else:
             self._reach(stretch, before)

@@ -30,11 +30,11 @@ lazy from fusee.vr.state import ReplicaState
 def may_end(state: ReplicaState, now_ns: int) -> bool:
     """Return whether the primary may append the batch that ends the epoch (M-1)."""
     return (
-        state.wish is not None
+        state.pending_table is not None
         and normal.can_propose(state)
         and state.commit_op >= state.barrier_op
         and learners.are_caught_up(state, now_ns)
-        and _can_all_read(state, state.wish.format_level)
+        and _can_all_read(state, state.pending_table.format_level)
     )
 
 
@@ -45,8 +45,8 @@ def _can_all_read(state: ReplicaState, level: int) -> bool:
 
 def end(state: ReplicaState, now_us: int, ready: Ready) -> Batch:
     """Propose the last batch of the epoch, which holds the requested member table."""
-    assert state.wish is not None
-    sections = sections_of(state.wish.members, state.wish.format_level)
+    assert state.pending_table is not None
+    sections = sections_of(state.pending_table.members, state.pending_table.format_level)
     return normal.propose(state, sections, now_us, ready, BatchKind.EPOCH)
 
 
@@ -100,8 +100,8 @@ def _begin(state: ReplicaState, table: MemberTable, view: int, now_ns: int, read
     state.newest_reported_log_view, state.given_up = 0, None
     state.ending = None
     view_change.enter(state, view, now_ns, ready)
-    # Keep the former members as guests: they may hold batches that the new ones lack (M-6).
-    state.guests = before.without(state.table)
+    # Keep the former members as non-voters: they may hold batches that the new ones lack (M-6).
+    state.non_voters = before.without(state.table)
 
 
 def on_other_epoch(

@@ -25,25 +25,25 @@ class PendingTable(msgspec.Struct):
     members: tuple[Member, ...]
     format_level: int
     durable: dict[int, int]
-    """The durable op of each learner in this view, by guest number."""
+    """The durable op of each learner in this view, by non-voter number."""
     heard_ns: dict[int, int]
     awaited: tuple[int, ...] = ()
     """The current slots of the backups that must be up to date before the epoch ends (M-13)."""
 
 
-def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
+def request_members(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
     """Start a reconfiguration on the primary. Return False if another one is in progress (M-11)."""
     assert state.is_normal
     assert state.is_primary
     level = max(level, state.table.format_level)
-    if state.wish is not None:
-        return state.wish.members == members and state.wish.format_level == level
+    if state.pending_table is not None:
+        return state.pending_table.members == members and state.pending_table.format_level == level
     if state.ending is not None:
         return False
     state.is_steady = False
-    state.guests = MemberTable(members=members).without(state.table)
-    durable = {guest.slot: -1 for guest in state.guests}
-    state.wish = PendingTable(members, level, durable, {}, _awaited(state, members))
+    state.non_voters = MemberTable(members=members).without(state.table)
+    durable = {non_voter.slot: -1 for non_voter in state.non_voters}
+    state.pending_table = PendingTable(members, level, durable, {}, _awaited(state, members))
     return True
 
 
@@ -54,28 +54,33 @@ def _awaited(state: ReplicaState, members: tuple[Member, ...]) -> tuple[int, ...
     return tuple(slot for slot in state.others if state.table.members[slot].incarnation in needed)
 
 
-def forgo(state: ReplicaState, members: tuple[Member, ...]) -> None:
+def withdraw_members(state: ReplicaState, members: tuple[Member, ...]) -> None:
     """Cancel the request for `members`, unless its batch has been appended already (M-12)."""
-    if state.wish is not None and state.wish.members == members and state.ending is None:
-        state.wish, state.guests = None, ()
+    if (
+        state.pending_table is not None
+        and state.pending_table.members == members
+        and state.ending is None
+    ):
+        state.pending_table, state.non_voters = None, ()
 
 
-def on_learner_ack(state: ReplicaState, guest: int, message: PrepareOk, now_ns: int) -> None:
+def on_learner_ack(state: ReplicaState, non_voter: int, message: PrepareOk, now_ns: int) -> None:
     """Record a learner's durable position."""
-    if state.wish is not None and guest in state.wish.durable:
-        state.wish.durable[guest] = message.durable.op
-        state.wish.heard_ns[guest] = now_ns
+    if state.pending_table is not None and non_voter in state.pending_table.durable:
+        state.pending_table.durable[non_voter] = message.durable.op
+        state.pending_table.heard_ns[non_voter] = now_ns
 
 
 def are_caught_up(state: ReplicaState, now_ns: int) -> bool:
     """Return whether every learner and awaited member replies, and is near the head (M-1)."""
-    assert state.wish is not None
+    assert state.pending_table is not None
     if late_members(state, now_ns):
         return False
     near_op = state.head_op - state.limits.window_batches
     return all(
-        durable_op >= max(near_op, 0) and now_ns - state.wish.heard_ns[guest] <= state.silence_ns
-        for guest, durable_op in state.wish.durable.items()
+        durable_op >= max(near_op, 0)
+        and now_ns - state.pending_table.heard_ns[non_voter] <= state.silence_ns
+        for non_voter, durable_op in state.pending_table.durable.items()
     )
 
 
@@ -84,7 +89,7 @@ def late_members(state: ReplicaState, now_ns: int) -> list[int]:
     near_op = state.head_op - state.limits.window_batches
     return [
         slot
-        for slot in (state.wish.awaited if state.wish is not None else ())
+        for slot in (state.pending_table.awaited if state.pending_table is not None else ())
         if slot not in state.heard_ns
         or now_ns - state.heard_ns[slot] > state.silence_ns
         or state.durable.get(slot, 0) < near_op

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.testing.world.world import Settings
-from fusee.vr.reconfig.members import GUESTS_FROM
+from fusee.vr.reconfig.members import NON_VOTERS_FROM
 from sim.harness.cluster import ClusterHarness
 
 CONNECTIONS_MAX = 5
@@ -27,7 +27,7 @@ def play(play: Play) -> None:
         group.operator.see_to(lost)
         connections = set()
         while not group.operator.is_done:
-            connections.add(primary.node._peers._up.get(GUESTS_FROM))
+            connections.add(primary.node._peers._up.get(NON_VOTERS_FROM))
             await play.sleep(0.001)
         count = len(connections - {None})
         play.expect(0 < count <= CONNECTIONS_MAX, f"the learner had {count} connections")

@@ -17,7 +17,7 @@ from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
 from fusee.vr.messages import Batches, ExitView
-from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable
+from fusee.vr.reconfig.members import NON_VOTERS_FROM, MemberTable
 from fusee.wire.frame import FrameDecoder, WireFrameKind, encode_frame
 from fusee.wire.hello import STRANGERS_FROM, Purpose, RefusalReason
 from fusee.wire.session import Session
@@ -356,15 +356,15 @@ async def test_a_table_ends_the_connections_of_those_who_cannot_read_its_level()
 @in_loop
 async def test_a_learner_keeps_its_connection_when_it_becomes_a_member():
     learner = members(c=1)[2]
-    guest = msgspec.structs.replace(learner, slot=GUESTS_FROM + 2)
+    non_voter = msgspec.structs.replace(learner, slot=NON_VOTERS_FROM + 2)
     async with group(replica("a"), replica("c", life=1)) as ((a, c), ports):
         address = f"127.0.0.1:{ports[2]}"
         a.peers.set_members(
-            MemberTable(1, members()), (msgspec.structs.replace(guest, address=address),)
+            MemberTable(1, members()), (msgspec.structs.replace(non_voter, address=address),)
         )
-        await until(lambda: a.peers.connected == {GUESTS_FROM + 2} and bool(c.peers.connected))
+        await until(lambda: a.peers.connected == {NON_VOTERS_FROM + 2} and bool(c.peers.connected))
         c.peers.send(0, view(1))
-        await until(lambda: a.heard == [(GUESTS_FROM + 2, view(1))])
+        await until(lambda: a.heard == [(NON_VOTERS_FROM + 2, view(1))])
 
         a.peers.set_members(MemberTable(2, members(c=1)), ())
         assert a.peers.connected == {2}
@@ -404,8 +404,10 @@ async def test_calls_for_a_lost_member_leave_alone_who_learns_at_its_address():
     async with group(replica("a"), replica("c", life=1)) as ((a, c), ports):
         there = f"127.0.0.1:{ports[2]}"
         lost = msgspec.structs.replace(members()[2], address=there)
-        guest = msgspec.structs.replace(members(c=1)[2], slot=GUESTS_FROM + 2, address=there)
-        a.peers.set_members(MemberTable(1, (*members()[:2], lost)), (guest,))
+        non_voter = msgspec.structs.replace(
+            members(c=1)[2], slot=NON_VOTERS_FROM + 2, address=there
+        )
+        a.peers.set_members(MemberTable(1, (*members()[:2], lost)), (non_voter,))
         await until(lambda: a.peers.refused[RefusalReason.OTHER_INCARNATION] > 3 and bool(a.came))
 
-        assert (a.came, a.went, c.came, c.went) == ([GUESTS_FROM + 2], [], [0], [])
+        assert (a.came, a.went, c.came, c.went) == ([NON_VOTERS_FROM + 2], [], [0], [])

@@ -9,7 +9,7 @@ from fusee.io.wal.bootstrap import BootstrapPoint, new_learner
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Role
 from fusee.vr.ready import Save
-from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable, is_replaced
+from fusee.vr.reconfig.members import NON_VOTERS_FROM, MemberTable, is_replaced
 from fusee.vr.state import Limits, ProtocolTiming
 from tests.support.fakes.ram_device import RamDevice
 from tests.support.groups.members import MEMBERS, MemberLog, member_device
@@ -42,7 +42,7 @@ def test_a_learner_is_a_member_once_a_table_has_it():
     format_directory(device, new_learner(BootstrapPoint(GROUP), 1, MEMBERS, NEW), now_us=0)
     log = MemberLog(device)
     state = state_of(log)
-    assert (state.slot, state.has_vote, state.was_member) == (GUESTS_FROM + 1, False, False)
+    assert (state.slot, state.has_vote, state.was_member) == (NON_VOTERS_FROM + 1, False, False)
     assert log.opened.superblock.own == NEW
     assert not is_replaced(log.opened.superblock)
 
@@ -59,7 +59,7 @@ def test_a_replaced_member_knows_that_it_is_none():
 
     log = MemberLog(device)
     state = state_of(log)
-    assert (state.has_vote, state.was_member, state.guests) == (False, True, ())
+    assert (state.has_vote, state.was_member, state.non_voters) == (False, True, ())
     assert is_replaced(log.opened.superblock)
     assert log.opened.superblock.own == MEMBERS[1]
 
@@ -68,7 +68,7 @@ def test_the_replaced_are_guests_after_a_restart_until_the_epoch_has_begun():
     device = member_device(slot=2)
     MemberLog(device).do(Save(4, 0, BatchId(), None, NEXT))
     log = MemberLog(device)
-    assert state_of(log).guests == (replace(MEMBERS[1], slot=GUESTS_FROM + 1),)
+    assert state_of(log).non_voters == (replace(MEMBERS[1], slot=NON_VOTERS_FROM + 1),)
 
     log.do(Save(4, 4, BatchId(), None, NEXT))
-    assert state_of(MemberLog(device)).guests == ()
+    assert state_of(MemberLog(device)).non_voters == ()

@@ -13,11 +13,11 @@ def play(play: ReconfigHarness) -> None:
     play.isolate(late)
     play.ask(leader, late)
     play.pass_time(60)
-    play.forgo(leader, late)
+    play.withdraw_members(leader, late)
     play.mend()
     play.pass_time(300)
     play.expect(
         play.epochs(leader) == {1}, "a member joined after its operator had stopped waiting"
     )
-    play.expect(play.ask(leader, new), "a wish that is over is in the way")
+    play.expect(play.ask(leader, new), "a request that is over is in the way")
     play.turn(leader)

@@ -17,7 +17,7 @@ def play(play: ReconfigHarness) -> None:
     play.ask(old, late)
     play.pass_time(60)
     play.expect(play.members[late].state.job is not None, "the learner fetches nothing")
-    play.forgo(old, late)
+    play.withdraw_members(old, late)
     play.mend()
     play.lose(late)
 

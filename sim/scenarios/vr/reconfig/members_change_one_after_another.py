@@ -9,6 +9,6 @@ def play(play: ReconfigHarness) -> None:
     leader = play.lead()
     one, two = play.others(leader)
     first, second = play.blank(one), play.blank(two)
-    play.expect(play.ask(leader, first), "the primary refuses a wish")
-    play.expect(not play.ask(leader, second), "two wishes at once are taken")
+    play.expect(play.ask(leader, first), "the primary refuses a request")
+    play.expect(not play.ask(leader, second), "two requests at once are taken")
     play.turn(leader)

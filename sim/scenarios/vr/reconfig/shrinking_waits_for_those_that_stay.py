@@ -16,9 +16,9 @@ def play(play: FiveReplicaHarness) -> None:
     play.expect(play.epochs(leader) == {1}, "the group has shrunk to one live member of three")
     play.decide(leader)
 
-    wish = play.members[leader].state.wish
-    assert wish is not None
-    play.members[leader].forgo(wish.members)
+    pending = play.members[leader].state.pending_table
+    assert pending is not None
+    play.members[leader].withdraw_members(pending.members)
     play.remove(leader, *dead)
     play.turn(leader)
     play.decide(leader)
