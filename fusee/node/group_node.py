@@ -236,7 +236,7 @@ class GroupNode:
 
     def withdraw(self, members: tuple[Member, ...]) -> None:
         """Withdraw the pending change to these members (M-12)."""
-        self._handle(Cause.OPERATOR, self.replica.forgo, members)
+        self._handle(Cause.OPERATOR, self.replica.withdraw_members, members)
 
     def leave_view(self, view: int) -> None:
         """Ask for a view change, as if the view's primary had failed. A quorum must agree."""

@@ -160,7 +160,7 @@ class Replay:
             steps=NoSteps(),
             load_program=self._loaded,
             random=Random(0),
-            say=self._collect,
+            write_log=self._collect,
             diagnostics=Tracker(policy, environment.clock.wall_us),
             journal_limits=options.journal_limits,
             child_limits=options.child_limits,

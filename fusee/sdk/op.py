@@ -241,7 +241,7 @@ class Op[T](OperationFuture[T]):
         count = history.reviews.get(codec, 0)
         if count >= REVIEWS_MAX and self.owner.run_state.skips_inputs:
             return False, value
-        is_own = isinstance(self, StepOp) and self.kind is STEP and not self.pool
+        is_own = isinstance(self, StepOp) and self.kind is STEP and not self.options.pool
         reviewed = codec.review(value, arrival.payload, is_own=is_own)
         history.reviews[codec] = count + 1 if reviewed is value else 0
         return False, reviewed

@@ -46,11 +46,11 @@ class Connection(asyncio.Protocol):
         """
         if not self.is_open:
             raise ConnectionResetError("the server has closed the connection")
-        response = self._response = asyncio.get_running_loop().create_future()
+        self._response = asyncio.get_running_loop().create_future()
         self._transport.write(request)
         self._expect_progress(timeout_s, -1)
         try:
-            return await response
+            return await self._response
         except BaseException:
             self.close()
             raise

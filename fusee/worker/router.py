@@ -97,7 +97,7 @@ class WorkerRouter(RetryingCaller):
     ) -> None:
         super().__init__(local, loop, check_usable)
         self._link = link
-        self._calls: PendingCalls[bytes] = PendingCalls(
+        self._pending: PendingCalls[bytes] = PendingCalls(
             loop, lambda _, number: link.send(Forget(number))
         )
         self._counts = {False: 0, True: 0}
@@ -110,14 +110,14 @@ class WorkerRouter(RetryingCaller):
 
     def on_answer(self, answer: Answer) -> None:
         """Complete a call. An answer that nobody waits for is ignored."""
-        if (call := self._calls.waiting(answer.number)) is not None:
+        if (call := self._pending.waiting(answer.number)) is not None:
             call.future.set_result(answer.reply)
             self._local.core.wakeup.has_answered = True
 
     def on_retry(self, retry: Retry) -> None:
         """Send a call again. The server holds it until its shard has an owner."""
         self._retry_text = retry.text
-        if (call := self._calls.waiting(retry.number)) is not None:
+        if (call := self._pending.waiting(retry.number)) is not None:
             call.future.set_exception(_Returned(retry))
             if not retry.fleet:  # Else the server has not held it, so the call pauses.
                 self.retry_waiting()
@@ -125,11 +125,11 @@ class WorkerRouter(RetryingCaller):
     def on_session_end(self) -> None:
         """Have the pending calls wait for the next session."""
         self._retry_text = ""
-        self._calls.fail_lost(lambda _: True)
+        self._pending.fail_lost(lambda _: True)
 
     def stop(self, error: EngineError) -> None:
         """Fail all calls, because the engine has stopped."""
-        self._calls.stop(error)
+        self._pending.stop(error)
         super().stop(error)
 
     # ------------------------------------------------------------ RetryingCaller
@@ -229,12 +229,12 @@ class WorkerRouter(RetryingCaller):
         return reply
 
     async def _exchange(self, header: Call, data: bytes) -> bytes:
-        is_full = self._calls.size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
+        is_full = self._pending.size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
         if is_full or self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
-        number = self._calls.new_number()
+        number = self._pending.new_number()
         self._link.send(Call(number, header.workflow_id, data, header.code, header.source_id))
-        return await self._calls.wait(number, len(data))
+        return await self._pending.wait(number, len(data))
 
 
 class ClientRouter(WorkerRouter):
