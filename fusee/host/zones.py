@@ -8,7 +8,7 @@ one, because its calls pass through the HTTP API, which escapes and removes Pyth
 """
 
 import re
-from typing import Any
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -49,7 +49,8 @@ class ZoneTarget:
 
     async def call[R](self, request: Request[R]) -> R:
         """See `Caller.call`."""
-        return _answer_for_program(request, await self._inner.call(_request_for_storage(request)))
+        answer = await self._inner.call(_request_for_storage(request))
+        return cast("R", _answer_for_program(request, answer))
 
 
 def _request_for_storage(request: Any) -> Any:

@@ -37,7 +37,7 @@ class TimeBounds(NamedTuple):
         return max(self.earliest_us + passed_us, min(wall_us, self.latest_us + passed_us))
 
 
-UNBOUNDED = TimeBounds(-(1 << 62), 1 << 62)
+UNBOUNDED: TimeBounds = TimeBounds(-(1 << 62), 1 << 62)
 """The bounds before any other clock has been read."""
 
 

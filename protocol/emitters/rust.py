@@ -180,8 +180,8 @@ def _members(name: str, definitions: Sequence[Definition]) -> list[Record]:
 def _outgoing(model: Model) -> Iterable[str]:
     yield "use crate::fields::{Field, Fields};"
     yield f"pub const PROTOCOL: u64 = {model.protocol};"
-    names = "".join(f'    "{name}",\n' for name in model.features)
-    yield f"/// Those of the host of this release.\npub const FEATURES: &[&str] = &[\n{names}];"
+    features = "".join(f'    "{name}",\n' for name in model.features)
+    yield f"/// Those of the host of this release.\npub const FEATURES: &[&str] = &[\n{features}];"
     setters = {"id"}  # The SDK numbers an operation or a call when it sends it.
     for union, suffix in (("ProgramMessage", "message"), ("Command", "command")):
         for record in _members(union, model.messages):

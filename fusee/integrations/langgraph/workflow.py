@@ -38,6 +38,7 @@ from fusee.record.delta import BadDelta
 from fusee.sdk.context import Context
 from fusee.sdk.streams import Stream
 lazy from fusee.sdk.activation import Activation
+lazy from fusee.sdk.retry import Retry
 
 _decode_returned = msgspec.msgpack.Decoder(Returned).decode
 
@@ -231,7 +232,7 @@ async def _run_step(
     name = ctx._options.name or "graph"  # pyright: ignore[reportPrivateUsage]
     if (retry := copy.copy(ctx._options.retry)) is not None:  # pyright: ignore[reportPrivateUsage]
         retry.never_on = (*retry.never_on, GraphRecursionError)
-        ctx = ctx.options(retry=retry)
+        ctx = ctx.options(retry=cast("Retry", retry))
     patch, thread = await ctx.options(read_only=False).step(name, go_on, shown), copy_of(initial)
     try:
         apply_patch(thread, zlib.decompress(patch))
