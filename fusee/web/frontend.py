@@ -5,6 +5,7 @@ from urllib.parse import quote, unquote, urlsplit
 lazy from starlette.types import ASGIApp, Receive, Scope, Send
 
 from fusee.base.addresses import WEB_PORT, split_address
+from fusee.runtime.late_imports import save_late_modules
 from fusee.web.access import AccessPolicy
 from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api
@@ -19,6 +20,7 @@ class WebFrontend:
     """The web applications of one target."""
 
     def __init__(self, target: WebTarget, config: EngineConfig) -> None:
+        save_late_modules()  # The engine may have opened before this package was imported (LI-1).
         self._target = target
         self._config = config
         self._servers: list[WebServer] = []

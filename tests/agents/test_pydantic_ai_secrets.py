@@ -108,7 +108,7 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
     ],
 )
 @in_loop
-async def test_a_legacy_run_records_no_member_that_0_3_0_would_fill_with_defaults(deps, recorded):
+async def test_an_older_run_records_no_member_that_0_3_0_would_fill_with_defaults(deps, recorded):
     async def act(ctx: RunContext) -> bool:
         return ctx.deps == deps
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Generator
     from types import FrameType
 
-LEGACY = CURRENT._replace(rules=RULES[2])
+LEVEL_2 = CURRENT._replace(rules=RULES[2])
 
 
 async def numbers(seen: list[str], name: str) -> AsyncGenerator[int]:
@@ -170,12 +170,12 @@ async def by_variable(seen: list[str]) -> None:
 
 
 @pytest.mark.parametrize("errors", ["collected", "left to the collector", "kept"])
-@pytest.mark.parametrize("semantics", [CURRENT, LEGACY], ids=["current", "legacy"])
+@pytest.mark.parametrize("semantics", [CURRENT, LEVEL_2], ids=["current", "level 2"])
 @pytest.mark.parametrize(
     ("leave", "closed_at_once_by"),
     [
-        (by_statement, [CURRENT, LEGACY]),
-        (by_inner_for, [CURRENT, LEGACY]),
+        (by_statement, [CURRENT, LEVEL_2]),
+        (by_inner_for, [CURRENT, LEVEL_2]),
         (by_comprehension, [CURRENT]),
         (by_slow_comprehension, [CURRENT]),
         (by_generator_expression, [CURRENT]),
@@ -316,14 +316,14 @@ def _small_heap() -> Generator[None]:
 
 @pytest.mark.usefixtures("_small_heap")
 @pytest.mark.parametrize("tracer", [frame_keeper, stepping_pdb, cProfile.Profile])
-@pytest.mark.parametrize("semantics", [CURRENT, LEGACY], ids=["current", "legacy"])
+@pytest.mark.parametrize("semantics", [CURRENT, LEVEL_2], ids=["current", "level 2"])
 @pytest.mark.parametrize(
     ("leave", "closed_at_once_by"),
     [
-        (by_statement, [CURRENT, LEGACY]),
-        (by_inner_for, [CURRENT, LEGACY]),
-        (by_factory, [CURRENT, LEGACY]),
-        (by_former_variable, [CURRENT, LEGACY]),
+        (by_statement, [CURRENT, LEVEL_2]),
+        (by_inner_for, [CURRENT, LEVEL_2]),
+        (by_factory, [CURRENT, LEVEL_2]),
+        (by_former_variable, [CURRENT, LEVEL_2]),
         (by_comprehension, [CURRENT]),
         (by_comprehension_over_factory, [CURRENT]),
         (by_slow_comprehension, [CURRENT]),
@@ -578,7 +578,7 @@ def test_finished_generators_are_let_go() -> None:
 
 
 @pytest.mark.usefixtures("_small_heap")
-@pytest.mark.parametrize("semantics", [CURRENT, LEGACY], ids=["current", "legacy"])
+@pytest.mark.parametrize("semantics", [CURRENT, LEVEL_2], ids=["current", "level 2"])
 def test_pdb_gives_a_generator_no_name_after_it_was_told_to_continue(semantics: Semantics) -> None:
     seen: list[str] = []
     commands = io.StringIO("continue\n")

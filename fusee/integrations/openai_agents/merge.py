@@ -93,7 +93,7 @@ class MergeByValue:
         return after
 
     def _report_same_member(self, path: str) -> None:
-        # A legacy run has merged such changes, and its replay must do so again.
+        # An unpatched run has merged such changes, and its replay must do so again.
         warn_of_difference(self._same_member_text(path))
 
     def _same_member_text(self, path: str) -> str:

@@ -57,13 +57,13 @@ class Order:
     """The order of the agent runs of one workflow run.
 
     Attributes:
-        is_legacy: Whether a release without this order recorded the first agent run. The workflow
-            run then keeps the behaviour that its replay depends on.
+        predates_patch: Whether a release without this order recorded the first agent run. The
+            workflow run then keeps the behaviour that its replay depends on.
         batch: The agent runs that have started since the code was last idle.
     """
 
     def __init__(self) -> None:
-        self.is_legacy = not workflow_context().patched(_PATCH)
+        self.predates_patch = not workflow_context().patched(_PATCH)
         self.batch = Batch()
         self.numbers = count()
         self._waiting: list[tuple[tuple[Any, ...], int, asyncio.Future[None]]] = []
@@ -73,7 +73,7 @@ class Order:
 
     async def wait(self, rank: tuple[Any, ...]) -> None:
         """Return once the workflow's code is idle, and nothing of a lower rank waits."""
-        if self.is_legacy:
+        if self.predates_patch:
             return
         loop = asyncio.get_running_loop()
         if self._dispatcher is None:

@@ -197,7 +197,7 @@ class _Hooks(RunHooks[Any]):
         model = agent.model if given is None else given
         self._config.model = StepModel(model, scope) if isinstance(model, Model) else given
         settings = self._settings
-        if not scope.order.is_legacy:
+        if not scope.order.predates_patch:
             own = agent.model_settings.resolve(scope.config.model_settings)
             scope.model_timeout, scope.model_retry = own.timeout, own.retry
         self._config.model_settings = settings.resolve(_NO_TIMER if scope.model_timeout else None)
@@ -253,7 +253,7 @@ def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Ge
         agent = cast("Any", input)._current_agent or agent
     order = current_order()
     path = (*(outer.path if outer else ()), next(order.numbers))
-    prompt = None if order.is_legacy else order.batch.add(agent.name, input)
+    prompt = None if order.predates_patch else order.batch.add(agent.name, input)
     scope = Scope(agent, options, given, order, path, order.batch, prompt)
     config = dataclasses.replace(
         given,

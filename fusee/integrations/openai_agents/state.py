@@ -65,8 +65,8 @@ class ContextState:
         recorded: The fields that JSON can hold, which are the argument of the step.
     """
 
-    def __init__(self, context: Any, tool: str, *, is_legacy: bool) -> None:
-        self._context, self.tool, self._is_legacy = context, tool, is_legacy
+    def __init__(self, context: Any, tool: str, *, predates_patch: bool) -> None:
+        self._context, self.tool, self._predates_patch = context, tool, predates_patch
         self._private = PrivateFields()
         self._at_call = copy.copy(context) if has_fields(context) else context
         self._adapters: dict[str, TypeAdapter[Any]] = {}
@@ -83,7 +83,7 @@ class ContextState:
                     self._adapters[name] = adapter
         self._snapshot, fields = Copies(), fields_of(context)
         self._before = {name: self._snapshot.make(fields[name]) for name in self.recorded}
-        if not is_legacy:
+        if not predates_patch:
             self._rebuilt(context).detach(self._snapshot)
 
     def _rebuilt(self, context: Any) -> Rebuilt:
@@ -97,7 +97,7 @@ class ContextState:
 
         A field keeps its recorded value, unless JSON alone cannot rebuild its objects.
         """
-        if self._is_legacy or recorded == self.recorded:
+        if self._predates_patch or recorded == self.recorded:
             return recorded
         fields = recorded | self.recorded
         mutable = (x for x in reachable(self._before) if is_object(x) and not isinstance(x, tuple))
@@ -132,7 +132,7 @@ class ContextState:
                 set_field(context, name, copies.make(self._before[name]))
             else:
                 assign(context, name, loaded := self._load(name, data))
-                if not self._is_legacy:
+                if not self._predates_patch:
                     copies.pair(loaded, self._before.get(name))
         detach_like(self._snapshot, copies)
         return context
@@ -140,7 +140,7 @@ class ContextState:
     def _is_copied(self, name: str, recorded: dict[str, Any]) -> bool:
         """Return whether the step's input has a field as this replay has built it."""
         is_known = name in recorded and name in self.recorded
-        return not self._is_legacy and is_known and recorded[name] == self.recorded[name]
+        return not self._predates_patch and is_known and recorded[name] == self.recorded[name]
 
     def watched(self, context: Any) -> dict[str, Any]:
         """Return the parts of an attempt's context that are not recorded, by their names."""
@@ -160,7 +160,7 @@ class ContextState:
         record: dict[str, Any] = {}
         if changed := self._changed_fields(context, recorded, copies):
             record["context"] = changed
-        if self._is_legacy:
+        if self._predates_patch:
             return record, None
         if isinstance(context, BaseModel) and (
             marked := context.model_fields_set - self._at_call.model_fields_set
@@ -312,11 +312,11 @@ class ContextState:
         return self._load(name, change[0]) if change else MISSING, self._before.get(name, MISSING)
 
     def _dump(self, name: str, adapter: TypeAdapter[Any], value: Any, *, is_new: bool) -> Any:
-        if type(value) is int and not self._is_legacy:
+        if type(value) is int and not self._predates_patch:
             with suppress(Exception):  # `total: float = 0` loads as 0.0, which a note corrects.
                 adapter = ANY if load(adapter, value) == value else adapter
         data = dump(adapter, value)
-        if self._is_legacy:
+        if self._predates_patch:
             return data
         return self._private.hide(self._context, name, value, data, is_new=is_new)
 

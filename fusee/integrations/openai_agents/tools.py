@@ -263,7 +263,9 @@ class _ToolStep:
             ctx = ctx.options(**scope.options.tool)
         step = f"{scope.agent.name}.tool.{name}"
         state = ContextState(
-            context.context if self._takes_context else None, name, is_legacy=scope.order.is_legacy
+            context.context if self._takes_context else None,
+            name,
+            predates_patch=scope.order.predates_patch,
         )
         usage = copy_usage(context.usage, Usage) if self._takes_context else context.usage
         token = _CALL.set(call := _Call(self, context, usage, state))
@@ -323,7 +325,7 @@ class _ToolStep:
             with self._watching_agent(agent), self._watching(call, context, copies):
                 output = await self._invoke(context, arguments)
         except Exception as error:
-            if not scope.order.is_legacy:
+            if not scope.order.predates_patch:
                 attach(error, _USAGE, call.usage_records())
             if not isinstance(error, DurabilityError):
                 self._report(_attach_changes(error, call.state, context.context, fields, copies))
@@ -426,7 +428,9 @@ def _attach_changes(
             "to keep it, use durable(agent, sequential_tools=True)"
         )
         return None
-    return lost if not scope.order.is_legacy and attach(error, _CHANGES, changes) else everything
+    return (
+        lost if not scope.order.predates_patch and attach(error, _CHANGES, changes) else everything
+    )
 
 
 def _definition(agent: agents.Agent[Any]) -> dict[str, Any]:

@@ -132,19 +132,19 @@ class Outputs:
 
     def _candidates(self, output: Any, agent: Agent[Any]) -> Iterator[dict[str, Any]]:
         """Yield the records that may give an output back with its class."""
-        is_legacy = current_scope().order.is_legacy
+        predates_patch = current_scope().order.predates_patch
         adapters = {"value": self.adapter}
         if agent.tool_use_behavior != "run_llm_again":
             adapters["final"] = _final_adapter(agent)
         for key, adapter in adapters.items():
             with suppress(ValueError):
                 record = {key: dump(adapter, output)}
-                if not is_legacy and not identical(output, copy := load(adapter, record[key])):
+                if not predates_patch and not identical(output, copy := load(adapter, record[key])):
                     record["note"] = Notes({}, Copies()).write("", output, copy)
                 yield record
         with suppress(ValueError, RecursionError):
             # In another process, the model would see the members of a set in another order.
-            if not is_legacy and not _has_set(output):
+            if not predates_patch and not _has_set(output):
                 text = ANY.dump_json(encode(output, {}))
                 if len(text) <= _TAGGED_BYTES_MAX:
                     yield {"tagged": json.loads(text)}

@@ -14,7 +14,7 @@ import fusee
 from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, limiter_property
 from fusee.integrations.pydantic_ai.mcp_reads import recorded_reads
 from fusee.integrations.pydantic_ai.models import layers_of
-from fusee.integrations.pydantic_ai.workflow import ENTER_PATCH, is_legacy
+from fusee.integrations.pydantic_ai.workflow import ENTER_PATCH, predates_patch
 
 OUTPUT_TYPE: ContextVar[Any] = ContextVar("fusee_agent_output_type", default=None)
 """The `output_type` that workflow code has passed to the current run, if any."""
@@ -74,7 +74,7 @@ def _subclass(base: Any, members: dict[str, Any]) -> type:
 
 @cache
 def _provider_class(base: Any) -> type:
-    # In workflow code each yields once, as the provider's lock has in the journals of legacy runs.
+    # In workflow code each yields once, as the provider's lock has in the journals of older runs.
     async def enter(provider: Any) -> Any:
         is_outside = fusee.current_context() is None
         return await (base.__aenter__(provider) if is_outside else asyncio.sleep(0, provider))
@@ -89,7 +89,7 @@ def _provider_class(base: Any) -> type:
 
 def _leaves_connections_to_steps() -> bool:
     """A session or a client that workflow code opened would belong to that workflow's loop."""
-    return fusee.current_context() is not None and not is_legacy(ENTER_PATCH)
+    return fusee.current_context() is not None and not predates_patch(ENTER_PATCH)
 
 
 @cache

@@ -20,7 +20,7 @@ from fusee.integrations.pydantic_ai.changes import ContextRules, Watch
 from fusee.integrations.pydantic_ai.deps import check_unchanged, describe
 from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.values import CODEC
-from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
+from fusee.integrations.pydantic_ai.workflow import predates_patch, workflow_context
 
 if "ask" not in _wait_for_external_event.__code__.co_cellvars:  # `_arguments_of` reads it.
     raise ImportError(
@@ -32,7 +32,7 @@ if "ask" not in _wait_for_external_event.__code__.co_cellvars:  # `_arguments_of
 @dataclass(eq=False)
 class _Wait:
     requests: DeferredToolRequests
-    is_legacy: bool
+    predates_patch: bool
     needs_all: bool
     """Whether a call without a decision would fail the agent's run, after the others have run."""
 
@@ -52,10 +52,11 @@ class Decision:
 
     def __post_init__(self) -> None:
         waits = [one for one in _PENDING.get(id(fusee.current_context()), ()) if one is not None]
-        # A legacy run may have recorded a partial decision.
+        # An unpatched run may have recorded a partial decision.
         self.check(
             waits,
-            is_recorded=any(wait.is_legacy for wait in waits) and workflow_context().is_replaying,
+            is_recorded=any(wait.predates_patch for wait in waits)
+            and workflow_context().is_replaying,
         )
 
     def check(self, waits: list[_Wait], *, is_recorded: bool = False) -> None:
@@ -155,7 +156,7 @@ class Waiter(ExternalEventWaiter):
         if run is not None and requests is not None:
             may_end = _admits_requests(self._output_type or run.agent.output_type)
             wait = _Wait(
-                requests, is_legacy(), needs_all=not may_end and _is_last_handler(run, name)
+                requests, predates_patch(), needs_all=not may_end and _is_last_handler(run, name)
             )
         await wait_in_order()
         waits = _PENDING.setdefault(id(ctx), [])

@@ -37,7 +37,7 @@ from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
 from fusee.integrations.pydantic_ai.order import rank_run, wait_in_order
 from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
-from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
+from fusee.integrations.pydantic_ai.workflow import predates_patch, workflow_context
 
 AnyLimit = fusee.Limit | fusee.RateLimit
 
@@ -230,7 +230,7 @@ class FuseeDurability[Deps](durable_exec.BaseDurabilityCapability[Deps]):
     @property
     def has_wrap_run_event_stream(self) -> bool:
         """Whether the agent streams its requests. Otherwise only the step does, for `tokens`."""
-        for_tokens = self._tokens is not None and self.in_durable_context and is_legacy()
+        for_tokens = self._tokens is not None and self.in_durable_context and predates_patch()
         return super().has_wrap_run_event_stream or for_tokens
 
     def _model_stream_event_handler(self) -> EventStreamHandler[Deps] | None:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from weakref import WeakKeyDictionary
 
 import fusee
-from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
+from fusee.integrations.pydantic_ai.workflow import predates_patch, workflow_context
 
 CLOCK_PATCH = "fusee.pydantic-ai.clock"
 _LEADS = WeakKeyDictionary[asyncio.AbstractEventLoop, timedelta]()
@@ -19,7 +19,7 @@ _LEADS = WeakKeyDictionary[asyncio.AbstractEventLoop, timedelta]()
 
 def set_clock() -> None:
     """Make `now` agree with `ctx.now()`. Call it where the order of parallel runs is fixed."""
-    if not (is_legacy() or is_legacy(CLOCK_PATCH)):
+    if not (predates_patch() or predates_patch(CLOCK_PATCH)):
         real = workflow_context().now()  # This also advances the loop's time.
         _LEADS[asyncio.get_running_loop()] = _loop_time() - real
 

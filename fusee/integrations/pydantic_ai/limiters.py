@@ -18,7 +18,7 @@ from pydantic_ai import AbstractConcurrencyLimiter, ConcurrencyLimiter
 from pydantic_ai.exceptions import ConcurrencyLimitExceeded
 
 import fusee
-from fusee.integrations.pydantic_ai.workflow import is_legacy
+from fusee.integrations.pydantic_ai.workflow import predates_patch
 
 OF_RUNS, OF_TOOLS = "_concurrency_limiter", "_max_tool_concurrency"
 """The attributes in which an `Agent` keeps its limiters."""
@@ -48,9 +48,9 @@ def limiter_property(attribute: str) -> property:
 
 
 def _is_for_steps(limiter: object) -> bool:
-    """A limiter of another class has no copy, and has decided the order of a legacy run."""
+    """A limiter of another class has no copy, and has decided the order of an unpatched run."""
     is_limiter = isinstance(limiter, AbstractConcurrencyLimiter)
-    return is_limiter and (isinstance(limiter, ConcurrencyLimiter) or not is_legacy())
+    return is_limiter and (isinstance(limiter, ConcurrencyLimiter) or not predates_patch())
 
 
 class Slot:

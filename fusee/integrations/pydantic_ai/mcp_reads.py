@@ -9,7 +9,7 @@ import fusee
 from fusee.integrations.pydantic_ai.inputs import to_data
 from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.values import CODEC
-from fusee.integrations.pydantic_ai.workflow import is_legacy
+from fusee.integrations.pydantic_ai.workflow import predates_patch
 
 _READS = (
     "list_resources",
@@ -36,7 +36,7 @@ def _recorded(method: Any) -> Any:
     @wraps(method)
     async def read(toolset: Any, *args: Any, **kwargs: Any) -> Any:
         ctx = fusee.current_context()
-        if ctx is None or is_legacy():
+        if ctx is None or predates_patch():
             return await method(toolset, *args, **kwargs)
 
         # The input only shows the request in the journal: a read has no effect to repeat exactly.

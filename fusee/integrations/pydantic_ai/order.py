@@ -9,7 +9,7 @@ import bisect
 import itertools
 from contextvars import ContextVar
 
-from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
+from fusee.integrations.pydantic_ai.workflow import predates_patch, workflow_context
 
 _RANK: ContextVar[tuple[int, ...]] = ContextVar("fusee_agent_rank", default=())
 """The number of the current run, after those of the runs that led to it."""
@@ -22,13 +22,13 @@ _WAITING: dict[int, list[tuple[tuple[int, ...], int]]] = {}
 
 def rank_run() -> None:
     """Give the run that begins in this task its place. Call this before its first await."""
-    if not is_legacy():
+    if not predates_patch():
         _RANK.set((*_RANK.get()[:_ANCESTORS_MAX], next(_NUMBERS)))
 
 
 async def wait_in_order() -> None:
     """Return when no other code can run, and no call of an earlier run waits here."""
-    if is_legacy():
+    if predates_patch():
         return
     ctx, place, checks = workflow_context(), (_RANK.get(), next(_NUMBERS)), itertools.count()
     waiting = _WAITING.setdefault(id(ctx), [])

@@ -42,7 +42,7 @@ from fusee.integrations.pydantic_ai.state import ContextCopy
 from fusee.integrations.pydantic_ai.toolsets import function_tool
 from fusee.integrations.pydantic_ai.usage import StepUsage
 from fusee.integrations.pydantic_ai.values import CODEC
-from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
+from fusee.integrations.pydantic_ai.workflow import predates_patch, workflow_context
 
 type StepFunction = Callable[[dict[str, Any], dict[str, Any]], Awaitable[dict[str, Any]]]
 
@@ -143,7 +143,7 @@ class Call:
 
     def __init__(self, backend: AgentSteps, operation: Operation, params: Any) -> None:
         self._backend, self._operation, self._rules = backend, operation, backend.rules
-        self._is_legacy = is_legacy()
+        self._predates_patch = predates_patch()
         self._name = step_name(backend.agent, operation.operation_id, getattr(params, "name", None))
         self._is_model = operation.config_role == "model"
         self._context_field = "ctx" if hasattr(params, "ctx") else "run_context"
@@ -152,7 +152,7 @@ class Call:
         live = self._context
         is_request = isinstance(operation.operation_id, durable_exec.ModelRequestId)
         is_first = is_request and live.run_step <= 1
-        self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
+        self._input = Input(params, sent, is_unstamped=is_first and not self._predates_patch)
         self._sends_history = self._is_model and "messages" in self._input.data
         self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
         self._session = mcp_sessions.session_of(operation.operation_id, params)
@@ -183,7 +183,7 @@ class Call:
         ctx, live = workflow_context(), self._context
         found: dict[int, Any] = {}
         context = {"deps": describe(live.deps, "deps", self._rules.shared, found, for_journal=True)}
-        if self._is_legacy:  # A replica of the earlier release may resume the step.
+        if self._predates_patch:  # A replica of the earlier release may resume the step.
             whole = whole_members(live.deps, context["deps"], self._rules.shared)
             if whole != context["deps"]:
                 context = {"deps": whole, "public_deps": context["deps"]}
@@ -246,7 +246,7 @@ class Call:
     async def _record_usage(self) -> None:
         """Record in a further step the usage of a tool that was stopped before it could do so."""
         has_context = self._is_call and self._messages is not None
-        if has_context and not self._is_legacy and self._usage.recorded is None:
+        if has_context and not self._predates_patch and self._usage.recorded is None:
             token = _CALL.set(self)
             try:
                 step = workflow_context().step(f"{self._backend.agent}.usage", _read_usage)
@@ -259,7 +259,7 @@ class Call:
         error = model_errors.model_error(error) if self._is_model else own_error(error)
         if isinstance(error, fusee.PayloadTooLarge) and self._step.__name__ in error.where:
             return self._too_large("result", error)
-        if self._is_model and not self._is_legacy and isinstance(error, fusee.StepTimeout):
+        if self._is_model and not self._predates_patch and isinstance(error, fusee.StepTimeout):
             return model_errors.ModelStepTimeout(self._model.model_name, str(error))
         return model_errors.with_http_class(error)
 
@@ -287,7 +287,7 @@ class Call:
         try:
             result = await self._record(recorded, context)
         except Exception as error:
-            if not self._is_legacy:
+            if not self._predates_patch:
                 self._usage.note_in(error)
             raise
         finally:
@@ -327,7 +327,7 @@ class Call:
         if first_change(before, after := deep_fingerprints(args)):
             # Make the validator's change on a copy as `run` will, to see whether all of it arrives.
             trial = self._input.for_attempt(recorded, self._function)[0].tool_args
-            if not self._is_legacy:
+            if not self._predates_patch:
                 result["arguments"] = to_data(args)
                 restore_arguments({**trial}, result["arguments"], self._function)
             if name := first_change(after, deep_fingerprints(trial)):
@@ -409,7 +409,7 @@ class Call:
             match self._operation.operation_id, self._backend.tokens:
                 case durable_exec.ModelRequestId(streaming=False), fusee.Stream() as tokens:
                     return await self._request_with_tokens(params, tokens)
-                case durable_exec.ModelRequestId(), fusee.Stream() if self._is_legacy:
+                case durable_exec.ModelRequestId(), fusee.Stream() if self._predates_patch:
                     if skipped := models.skipped_by_stream(self._model):
                         self._rules.report_difference(
                             self._name,

@@ -16,7 +16,7 @@ def workflow_context() -> fusee.Context:
     return ctx
 
 
-def is_legacy(patch_id: str = RUNS_PATCH) -> bool:
+def predates_patch(patch_id: str = RUNS_PATCH) -> bool:
     """Return whether a release without a patch has recorded the place of the first such call.
 
     The answer holds for the whole run of the workflow. A patch is tied to a position, so the first

@@ -36,13 +36,13 @@ def history(seed, is_recorded):
     rng, ledger, seen = Random(seed), Ledger(), []
     for _ in range(6):
         held, copies, lost = list(ledger.entries), Copies(), None
-        state = ContextState(ledger, "edit", is_legacy=False)
+        state = ContextState(ledger, "edit", predates_patch=False)
         given = state.copy(state.recorded, copies) if is_recorded else ledger
         for _ in range(rng.randint(1, 6)):
             edit(given, rng)
         if is_recorded:
             record, lost = state.changes(given, state.recorded, copies)
-            ContextState(ledger, "edit", is_legacy=False).apply(json.loads(json.dumps(record)))
+            ContextState(ledger, "edit", predates_patch=False).apply(json.loads(json.dumps(record)))
         seen += [picture(given), picture(ledger, held), lost]
     return seen
 

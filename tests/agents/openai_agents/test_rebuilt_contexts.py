@@ -63,7 +63,7 @@ def edit(shop, seed):
 
 
 def state_of(shop):
-    return ContextState(shop, "edit", is_legacy=False)
+    return ContextState(shop, "edit", predates_patch=False)
 
 
 def record_of(shop, seed, first=None):
