@@ -68,7 +68,7 @@ def rules(names: Names) -> list[Rule]:
         Rule("rust/Cargo.toml", r'(\[package\]\nname = ")fusee', names.crate),
         Rule("*/Cargo.lock", '(")fusee(?=")', names.crate),
         Rule("*", r"(\s)fusee(?= = \{ path)", names.crate),
-        Rule("*", r'(cargo doc -p |new = \{\{ package = ")fusee', names.crate),
+        Rule("*", "(cargo doc -p )fusee", names.crate),
         Rule("*", rf"fusee(?={_VERSION}\.crate)", names.crate),
         Rule("*.md", "(cargo add --path vendor/)fusee", names.crate),
         Rule("ansible/galaxy.yml", "(namespace: )fusee", names.galaxy),

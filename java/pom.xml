@@ -42,7 +42,7 @@
       <version>${jackson2.version}</version>
       <optional>true</optional>
     </dependency>
-    <!-- The tests compile the released SDKs, which need these two. -->
+    <!-- tests/compat compiles the released SDKs, which need these two. -->
     <dependency>
       <groupId>com.fasterxml.jackson.datatype</groupId>
       <artifactId>jackson-datatype-jdk8</artifactId>

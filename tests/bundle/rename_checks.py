@@ -111,7 +111,7 @@ def test_go_gets_the_modules_of_dist_through_the_tags(released, tmp_path):
         "MAKEFLAGS= .venv/bin/pytest -n 2 tests/manual/start_checks.py",
         ".venv/bin/pytest tests/test_docs.py tests/bundle",
         ".venv-ansible/bin/pytest ansible/tests/test_plugins.py",
-        # These build older releases, which have the placeholders.
+        # These use the runs or the code of older releases, which have the placeholders.
         # Go also succeeds if no test has the name.
         "go -C go test -v -run TestTheReleases | grep '^--- PASS: TestTheReleases'",
         ".venv/bin/pytest tests/compat/typescript_checks.py",

@@ -28,6 +28,17 @@ def printed_by(program, directory):
     return (unpack(f"programs/{program}", directory) / "printed.txt").read_text()
 
 
+def releases_of(program: str) -> list[str]:
+    """Return the releases that have stored the runs of a program of an SDK."""
+    paths = sorted(FIXTURES.glob(f"sdks/{program}-[0-9]*.tar.xz"))
+    return [path.name.removeprefix(f"{program}-").removesuffix(".tar.xz") for path in paths]
+
+
+def runs_of_sdk(program: str, release: str, directory: Path) -> str:
+    """Extract the `data` that a release has left of an SDK's program; return what it printed."""
+    return (unpack(f"sdks/{program}-{release}", directory) / "printed.txt").read_text()
+
+
 @pytest.fixture
 def group_ports():
     """Take turns with other test processes at the fixed ports of the stored groups."""

@@ -1,7 +1,6 @@
-"""The TypeScript SDK of each release works with this host, and this SDK with that release's host.
+"""The TypeScript SDK continues the stored runs of each release, and runs the last one's programs.
 
-The programs are the release's own tests in both cases, because they use only what both sides have.
-Only `make test-typescript-slow` runs this file, because it needs Node and the SDK's compiler.
+Only `.ci/run typescript-slow` runs this file, because it needs Node and the SDK's compiler.
 """
 
 import json
@@ -15,21 +14,22 @@ from typing import NamedTuple
 
 import pytest
 
-from fusee.io.disk.directory import find_holder
+from tests.compat.stored import releases_of, runs_of_sdk
+from tests.compat.trees import plant
 from tests.support import children
-from tests.support.release import (
-    FIVE_LANGUAGES_RELEASE,
-    ROOT,
-    TYPESCRIPT_RELEASE,
-    release_environment,
-    releases_since,
-    unpack_release,
-)
-from tests.support.waiting import HANG_S, wait_until
+from tests.support.release import PREVIOUS_RELEASE, ROOT, release_environment, unpack_release
+from tests.support.waiting import HANG_S
 
 pytestmark = pytest.mark.real
 SDK = ROOT / "typescript"
 PROGRAMS = {"shop.ts", "support.ts", "types.ts", "workflows.test.ts"}
+UPGRADE_STEPS = {
+    "TestEngine.open({": (
+        'TestEngine.open({ diagnostics: { "unstorable-result": "warn", "stuck-run": "warn" },'
+    ),
+    'types(true), ["item", "item"]': 'types(true), ["item", "restart", "item"]',
+}
+"""The edits that the release's tests need for the changed defaults in the changelog."""
 
 
 class Installation(NamedTuple):
@@ -61,7 +61,7 @@ def output_of(command, environment=None):
 def install(folder, sdk, programs, environment):
     """Compile a copy of an SDK, and then the programs against its declared types."""
     modules = SDK / "node_modules"
-    assert modules.is_dir(), "run `make test-typescript-slow`, which installs the compiler"
+    assert modules.is_dir(), "run `.ci/run typescript-slow`, which installs the compiler"
     (folder / "node_modules").symlink_to(modules)
     shutil.copytree(sdk / "src", folder / "src")
     shutil.copytree(programs, folder / "test", ignore=lambda _, names: set(names) - PROGRAMS)
@@ -77,14 +77,12 @@ def install(folder, sdk, programs, environment):
     return Installation(folder, {**environment, "FUSEE_COMMAND": str(host)})
 
 
-@pytest.fixture(scope="module", params=releases_since(TYPESCRIPT_RELEASE))
-def commit(request):
-    return request.param
-
-
 @pytest.fixture(scope="module")
-def source(tmp_path_factory, commit):
-    return unpack_release(tmp_path_factory.mktemp("release"), commit, "typescript")
+def source(tmp_path_factory):
+    release = unpack_release(tmp_path_factory.mktemp("release"), PREVIOUS_RELEASE, "typescript")
+    for before, after in UPGRADE_STEPS.items():
+        plant(release / "typescript/test/workflows.test.ts", before, after)
+    return release
 
 
 @pytest.fixture(scope="module")
@@ -99,65 +97,31 @@ def current(source, tmp_path_factory):
     return install(tmp_path_factory.mktemp("new"), SDK, programs, children.environment())
 
 
-@pytest.fixture(params=["new-host", "new-sdk"])
-def half_upgraded(request, released, current):
-    sdk, host = (released, current) if request.param == "new-host" else (current, released)
-    return Installation(sdk.package, host.environment)
+@pytest.fixture(params=["released", "current"])
+def on_this_host(request, current):
+    return Installation(request.getfixturevalue(request.param).package, current.environment)
 
 
-def test_the_workflows_of_the_release_behave_as_they_did(half_upgraded):
-    code = (half_upgraded.package / "test" / "workflows.test.ts").read_text()
+def test_the_workflows_of_the_release_behave_as_they_did(on_this_host):
+    code = (on_this_host.package / "test" / "workflows.test.ts").read_text()
     count = len(re.findall(r"^test\(", code, re.MULTILINE))
 
-    report = half_upgraded.run("workflows.test.js")
+    report = on_this_host.run("workflows.test.js")
 
     assert f"# pass {count}\n# fail 0\n" in report
 
 
-def test_a_run_that_the_release_began_resumes_with_its_key_and_values(
-    released, half_upgraded, tmp_path
+@pytest.mark.parametrize("release", releases_of("typescript-shop"))
+def test_a_run_that_a_release_began_resumes_with_its_key_and_values(
+    on_this_host, release, tmp_path
 ):
-    data, log = tmp_path / "data", tmp_path / "killed.log"
-    start = released.command("shop.js", data, "start")
-    with (
-        log.open("w") as output,
-        subprocess.Popen(start, env=released.environment, stdout=output) as shop,
-    ):
-        try:
-            before = wait_until(log.read_text, re.compile("charging .*\n").search, process=shop)
-        finally:
-            shop.kill()
-    wait_until(lambda: find_holder(data) is None)
+    before = runs_of_sdk("typescript-shop", release, tmp_path)
 
-    after = half_upgraded.run("shop.js", data, "resume")
+    after = on_this_host.run("shop.js", tmp_path / "data", "resume")
 
     # Each of the finished steps would print "ran" if it ran again.
     seen, charging = re.findall(r"^(?:seen|charging) .*", before, re.MULTILINE)
     assert re.findall(r"^(?:seen|charging|ran) .*", after, re.MULTILINE) == [seen, charging]
-
-
-WARNING_PROGRAM = """
-import { Engine, workflow } from "./dist/index.js";
-const hasty = workflow("hasty", async (ctx) => void ctx.sleep("1h"));
-const engine = await Engine.open({ dir: ":memory:", workflows: [hasty] });
-for (const id of ["a", "b"]) await engine.run(hasty, id);
-await engine.close();
-"""
-
-
-def test_the_host_of_the_release_logs_a_warning_with_its_code(released, current, commit):
-    program = current.package / "warning.mjs"
-    program.write_text(WARNING_PROGRAM)
-
-    log = output_of(["sh", "-c", 'node "$0" 2>&1', program], released.environment)
-
-    if commit in (TYPESCRIPT_RELEASE, FIVE_LANGUAGES_RELEASE):  # These hosts have no diagnostics.
-        logger, runs = "WARNING fusee.workflow", ["a/1"]
-    else:
-        logger, runs = "fusee", ["a/1", "b/1"]
-    assert re.findall(rf"{logger}: (\S+) .* \[(.*)\]", log) == [
-        (run, "unawaited-operation") for run in runs
-    ]
 
 
 VALUES_PROGRAM = """
@@ -203,7 +167,9 @@ const main = fusee.workflow("main", async (ctx) => {
     await ctx.waitFor(go);
   }
 });
-const engine = await fusee.Engine.open({ dir, workflows: [main, sink, limited] });
+// Only the rounds after the first run on this SDK, for which a lossy value is an error by default.
+const options = round === "1" ? {} : { diagnostics: { "lossy-value": "warn" } };
+const engine = await fusee.Engine.open({ dir, workflows: [main, sink, limited], ...options });
 const run = round === "1" ? await engine.start(main, "main") : engine.get(main, "main");
 if (round !== "1") await run.signal(go);
 let seen = [];
@@ -211,33 +177,37 @@ while (seen.length < Number(round)) seen = await run.query(counts);
 console.log(seen.join());
 await engine.close();
 """
-REFUSED_INPUTS = {TYPESCRIPT_RELEASE: 11, FIVE_LANGUAGES_RELEASE: 11}
+REFUSED_INPUTS = {"0.3.0": 11, "0.4.0": 11}
 """How many of that program's inputs a release refuses. Later releases accept them all."""
 
 
-def test_a_replay_refuses_the_inputs_that_the_release_refused(released, current, tmp_path, commit):
-    refusals = []
-    for number, sdk in enumerate([released, current, current], 1):
-        program = sdk.package / "values.mjs"
-        program.write_text(VALUES_PROGRAM)
-        command = ["node", program, tmp_path / "data", str(number)]
-        refusals.append(output_of(command, sdk.environment).strip())
+def pass_values(sdk: Installation, data: Path, round_number: int) -> str:
+    """Run a round of that program, and return how many inputs each round has been refused."""
+    program = sdk.package / "values.mjs"
+    program.write_text(VALUES_PROGRAM)
+    return output_of(["node", program, data, str(round_number)], sdk.environment).strip()
 
-    first = REFUSED_INPUTS.get(commit, 0)
+
+@pytest.mark.parametrize("release", releases_of("typescript-values"))
+def test_a_replay_refuses_the_inputs_that_a_release_refused(current, release, tmp_path):
+    refusals = [runs_of_sdk("typescript-values", release, tmp_path)]
+
+    refusals += [pass_values(current, tmp_path / "data", number) for number in (2, 3)]
+
+    first = REFUSED_INPUTS.get(release, 0)
     assert refusals == [f"{first}", f"{first},0", f"{first},0,0"]
 
 
-def test_mocks_and_readers_of_the_released_reports_still_compile(released, current):
+def test_readers_of_the_released_reports_still_compile(released, current):
     reports = released.package / "dist/client/reports.d.ts"
     exports = re.findall(r"(?ms)^export (?:type|interface) ({.*?}|\w+)", reports.read_text())
     names = re.findall(r"\w+", " ".join(exports))
     lines = [
         'import type * as now from "./dist/client/reports.js";',
         f'import type {{ {", ".join(names)} }} from "{reports.with_name("reports.js")}";',
-        *(f"(mock: {name}): now.{name} => mock;" for name in names),
         *(f"(report: now.{name}): {name} => report;" for name in names),
-        "// @ts-expect-error The check sees a new required field.",
-        "(mock: RunInfo): now.RunInfo & { added: 1 } => mock;",
+        "// @ts-expect-error The check sees a removed field.",
+        "(report: now.RunInfo): RunInfo & { removed: 1 } => report;",
     ]
     program = current.package / "mocks.ts"
     program.write_text("\n".join(lines))

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.compat.stored import releases_of, runs_of_sdk
 from tests.rust.records import CRATE, FEATURES, ROOT, SURFACE, surface
-from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since, unpack_release
 from tests.support.waiting import HANG_S
 
 BUGS = {
@@ -65,25 +65,16 @@ def test_the_suite_catches_a_planted_bug(copy, scenario):
     assert "differs" in done.stdout + done.stderr
 
 
-@pytest.fixture(scope="module", params=releases_since(FIVE_LANGUAGES_RELEASE))
-def commit(request):
-    return request.param
-
-
-@pytest.fixture(scope="module")
-def upgrade(tmp_path_factory, commit):
-    """Return a function that runs an action of upgrade.rs, on the released host or on this one."""
-    folder = unpack_release(tmp_path_factory.mktemp("upgrade"), commit, "rust")
-    # Cargo refuses two crates with the same name and version.
-    replace(folder / "rust/Cargo.toml", '[package]\nname = "', f'[package]\nname = "old-{commit}-')
+def build_upgrade(folder: Path, crate: Path) -> Path:
+    """Build upgrade.rs on an SDK, and return the program's path."""
+    name = tomllib.loads((crate / "Cargo.toml").read_text())["package"]["name"]
     (folder / "Cargo.toml").write_text(
         f"""
         package = {{ name = "upgrade", edition = "2024" }}
         bin = [{{ name = "upgrade", path = "{Path(__file__).with_name("upgrade.rs")}" }}]
         profile.dev.debug = false
         [dependencies]
-        old = {{ package = "old-{commit}-fusee", path = "rust" }}
-        new = {{ package = "fusee", path = "{CRATE}" }}
+        fusee = {{ package = "{name}", path = "{crate}" }}
         serde = "1"
         serde_json = "1"
         tokio = "1"
@@ -92,27 +83,26 @@ def upgrade(tmp_path_factory, commit):
     shutil.copy(CRATE / "Cargo.lock", folder)
     options = ["-q", "--offline", "--target-dir", CRATE / "target"]
     subprocess.run(["cargo", "build", *options], cwd=folder, check=True)
+    return CRATE / "target/debug/upgrade"
 
-    def run(action, directory, *, is_host_old):
-        program = CRATE / "target/debug/upgrade"
-        command = [program, action, directory, ROOT / ".venv/bin/fusee"]
-        env = os.environ | {"PYTHONPATH": str(folder if is_host_old else ROOT)}
-        done = subprocess.run(
-            command, env=env, capture_output=True, text=True, timeout=HANG_S, check=False
-        )
-        assert done.returncode == 0, done.stderr
-        return done
 
-    return run
+@pytest.fixture(scope="module")
+def upgrade(tmp_path_factory):
+    return build_upgrade(tmp_path_factory.mktemp("upgrade"), CRATE)
 
 
 @pytest.mark.timeout(600)
-def test_the_runs_of_a_release_go_on(upgrade, tmp_path, commit):
-    is_first = commit == FIVE_LANGUAGES_RELEASE  # Later ones hold no such run, and refuse less.
-    before = upgrade("leave", tmp_path, is_host_old=True).stderr
+@pytest.mark.parametrize("release", releases_of("rust"))
+def test_the_runs_of_a_release_go_on(upgrade, tmp_path, release):
+    is_first = release == "0.4.0"  # Later ones hold no such run, and refuse less.
+    before = runs_of_sdk("rust", release, tmp_path)
     assert ("differ only in their captured variables" in before) == is_first
     assert ("leaves signal 1 unread" in before) == is_first
-    after = upgrade("continue", tmp_path, is_host_old=False)
+
+    command = [upgrade, "continue", tmp_path / "data", ROOT / ".venv/bin/fusee"]
+    after = subprocess.run(command, capture_output=True, text=True, timeout=HANG_S, check=False)
+
+    assert after.returncode == 0, after.stderr
     assert after.stdout.splitlines() == [
         "old a, new b, ann" if is_first else "old a, old b, ann",
         "old a, ann",

@@ -1,4 +1,4 @@
-//! Leaves runs with a release, and continues them with this checkout. `slow_checks.py` builds it.
+//! Leaves open runs, or continues them. `record_sdk_runs.py` builds it on a release, and `slow_checks.py` on this checkout.
 
 use serde_json::json;
 use std::process::Command;
@@ -10,19 +10,19 @@ struct Approval {
     note: Option<String>,
 }
 
-/// Defines the workflow for an SDK. The body of its step differs between the two.
+/// Defines the workflow. The body of its step differs between the two actions.
 macro_rules! config {
-    ($sdk:ident, $dir:expr, $host:expr) => {{
-        let script = $sdk::Workflow::new("script").define(async |ctx: $sdk::Ctx, payees: Vec<char>| {
-            let (approve, mut paid) = (|| ctx.wait_for($sdk::Signal::<Approval>::new("approve")), String::new());
+    ($age:ident, $dir:expr, $host:expr) => {{
+        let script = fusee::Workflow::new("script").define(async |ctx: fusee::Ctx, payees: Vec<char>| {
+            let (approve, mut paid) = (|| ctx.wait_for(fusee::Signal::<Approval>::new("approve")), String::new());
             let is_stored = async || ctx.step("null", async |_, _| Ok(()), &Some(None::<u8>)).await.is_ok();
             let was_stored = ctx.info().id == "values" && is_stored().await;
             for &to in &payees {
-                let pay = move |_, _: u32| async move { Ok(format!("{} {to}, ", stringify!($sdk))) };
+                let pay = move |_, _: u32| async move { Ok(format!("{} {to}, ", stringify!($age))) };
                 paid += &ctx.step("pay", pay, &5).await?;
             }
             if payees.is_empty() {
-                ctx.wait_for($sdk::Signal::<()>::new("go")).await?;
+                ctx.wait_for(fusee::Signal::<()>::new("go")).await?;
                 approve().timeout(Duration::from_millis(1)).await?;
             }
             ctx.set_status("waiting");
@@ -32,17 +32,17 @@ macro_rules! config {
             }
             Ok(paid)
         });
-        $sdk::Config::new().dir($dir).command(Command::new($host)).workflow(script)
+        fusee::Config::new().dir($dir).command(Command::new($host)).workflow(script)
     }};
 }
 
-async fn leave_runs(dir: &str, host: &str) -> old::Result<()> {
-    let engine = old::Engine::open(config!(old, dir, host)).await?;
+async fn leave_runs(dir: &str, host: &str) -> fusee::Result<()> {
+    let engine = fusee::Engine::open(config!(old, dir, host)).await?;
     for (id, payees) in [("held", vec!['a', 'b']), ("open", vec!['a']), ("stale", vec![]), ("values", vec!['a'])] {
-        let run = engine.start(old::Workflow::<_, String>::new("script"), id, &payees).await?;
+        let run = engine.start(fusee::Workflow::<_, String>::new("script"), id, &payees).await?;
         if payees.is_empty() {
-            run.signal(old::Signal::new("approve"), &json!({"by": "stale", "via": "web"})).await?;
-            run.signal(old::Signal::new("go"), &()).await?;
+            run.signal(fusee::Signal::new("approve"), &json!({"by": "stale", "via": "web"})).await?;
+            run.signal(fusee::Signal::new("go"), &()).await?;
         }
         while run.describe().await.map(|info| info.held.is_none() && info.status_text.unwrap_or_default().is_empty())? {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -51,11 +51,13 @@ async fn leave_runs(dir: &str, host: &str) -> old::Result<()> {
     Ok(engine.close().await?)
 }
 
-const SCRIPT: new::Workflow<Vec<char>, String> = new::Workflow::new("script");
-const APPROVE: new::Signal<serde_json::Value> = new::Signal::new("approve");
+const SCRIPT: fusee::Workflow<Vec<char>, String> = fusee::Workflow::new("script");
+const APPROVE: fusee::Signal<serde_json::Value> = fusee::Signal::new("approve");
 
-async fn continue_runs(dir: &str, host: &str) -> new::Result<()> {
-    let engine = new::Engine::open(config!(new, dir, host)).await?;
+async fn continue_runs(dir: &str, host: &str) -> fusee::Result<()> {
+    // The run `values` passes a lossy value again. Release 0.4.0, which must compile this, lacks `diagnostic`.
+    let config = config!(new, dir, host).setting("diagnostics", json!({"lossy-value": "warn"}));
+    let engine = fusee::Engine::open(config).await?;
     for id in ["held", "open", "stale", "values"] {
         let run = engine.get(SCRIPT, id);
         run.signal(APPROVE, &json!({"by": "ann", "via": "web"})).await?;

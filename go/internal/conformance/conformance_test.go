@@ -20,7 +20,7 @@ func check(t *testing.T, flag string, args ...string) (verdict string, hasPassed
 	runner.Dir = "../../.."
 	text, err := runner.CombinedOutput()
 	if runner.ProcessState == nil {
-		t.Fatalf("%v; `make test-go` installs the runner", err)
+		t.Fatalf("%v; `.ci/run go` installs the runner", err)
 	}
 	return string(text[max(0, len(text)-6000):]), err == nil
 }

@@ -1,4 +1,5 @@
 // This program runs on the SDK and the host of a release, and leaves four open runs in a directory.
+// tests/compat/record_sdk_runs.py stores them.
 package main
 
 import (

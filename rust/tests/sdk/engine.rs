@@ -149,7 +149,7 @@ async fn open_says_what_is_wrong() {
 }
 
 #[tokio::test]
-#[ignore = "it takes 30 seconds, so only `make test-rust-slow` runs it"]
+#[ignore = "it takes 30 seconds, so only `.ci/run rust-slow` runs it"]
 async fn close_kills_a_frozen_host() -> Result<()> {
     let engine = Engine::open(config()).await?;
     succeed(shell(&format!("kill -STOP {}", engine.host_pid())));

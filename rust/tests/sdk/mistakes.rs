@@ -113,7 +113,7 @@ async fn a_held_run_performs_no_cleanup_and_goes_on_after_the_fix() -> Result<()
 }
 
 #[tokio::test]
-#[ignore = "it takes 30 seconds, so only `make test-rust-slow` runs it"]
+#[ignore = "it takes 30 seconds, so only `.ci/run rust-slow` runs it"]
 async fn a_frozen_turn_stops_the_engine() -> Result<()> {
     let engine = Engine::open(config().turn_timeout(Duration::ZERO)).await?;
     let outcome = result_of(&engine, script!(|_| std::thread::sleep(HOUR))).await;

@@ -8,8 +8,6 @@ import fusee.Run;
 import fusee.Signal;
 import fusee.Workflow;
 import fusee.errors.EncodeException;
-import java.io.File;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Timestamp;
 import java.time.Duration;
@@ -22,24 +20,22 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.stream.Stream;
-import javax.tools.ToolProvider;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
 import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.PropertyNamingStrategies;
 import tools.jackson.databind.annotation.JsonNaming;
 
-/** This SDK continues the runs of each release, which comes from git. */
+/** This SDK continues the runs of each release, which {@code tests/compat/record_sdk_runs.py} has stored. */
 @Tag("slow")
 @ParameterizedClass
-@ValueSource(strings = {ReleaseTest.FIRST, "dc66346a", "52e3cb36"})
+@ValueSource(strings = {ReleaseTest.FIRST, "0.5.0", "0.6.0"})
 class ReleaseTest extends Scripts {
     /** Release 0.4.0 held runs, refused values and skipped signals that the later ones accept. */
-    static final String FIRST = "dbf1cead";
+    static final String FIRST = "0.4.0";
 
     private static final Workflow<String, String> KEPT = Workflow.of("kept", String.class, String.class);
     private static final Signal<Approval> APPROVAL = Signal.of("approval", Approval.class);
@@ -48,13 +44,8 @@ class ReleaseTest extends Scripts {
     private static final Workflow<Double, String> SINK = Workflow.of("sink", Double.class, String.class);
     private static final Signal<Double> MEAN = Signal.of("mean", Double.class);
 
-    @TempDir
-    static Path releases;
-
-    static Path release;
-
     @Parameter
-    String commit;
+    String release;
 
     record Row(Object any, Date time, Optional<String> note) {}
 
@@ -66,7 +57,7 @@ class ReleaseTest extends Scripts {
     @JsonNaming(PropertyNamingStrategies.SnakeCaseStrategy.class)
     record Order(String couponCode) {}
 
-    /** It runs on the release's classes, so it uses only what they have. */
+    /** Its {@code main} leaves the runs. That runs on a release's classes, so it uses only what they have. */
     public static final class Program {
         private Program() {}
 
@@ -161,23 +152,6 @@ class ReleaseTest extends Scripts {
         }
     }
 
-    @BeforeParameterizedClassInvocation
-    static void buildTheRelease(String commit) throws Exception {
-        release = Files.createDirectory(releases.resolve(commit));
-        String unpack = "git archive $0 fusee java/src/main java/src/generated | tar -x -C \"$1\"";
-        output(0, new ProcessBuilder("sh", "-c", unpack, commit, release.toString()).directory(new File("..")));
-        try (var paths = Files.walk(release.resolve("java"))) {
-            String[] arguments = Stream.concat(
-                            Stream.of(
-                                    "-proc:none",
-                                    "-d",
-                                    release.resolve("classes").toString()),
-                            paths.map(Path::toString).filter(path -> path.endsWith(".java")))
-                    .toArray(String[]::new);
-            assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, arguments));
-        }
-    }
-
     private static String approve(Run<String> run) {
         run.signal(APPROVAL, new Approval("bob", null));
         return run.result(Duration.ofMinutes(1));
@@ -185,7 +159,7 @@ class ReleaseTest extends Scripts {
 
     /** A later release reads the signal, and gives it to the next wait when the first one is cancelled. */
     private void checkTheStaleSignal(Run<String> run) {
-        if (commit.equals(FIRST)) {
+        if (release.equals(FIRST)) {
             assertEquals("[] bob", approve(run));
         } else {
             assertEquals("[] stale", run.result(Duration.ofMinutes(1)));
@@ -193,17 +167,16 @@ class ReleaseTest extends Scripts {
     }
 
     @Test
-    void theRunsOfTheReleaseGoOn(@TempDir Path data) throws Exception {
-        var program = new ProcessBuilder(
-                java(release.resolve("classes").toString(), Program.class.getName(), data.toString(), commit));
-        program.environment().put("PYTHONPATH", release.toString());
-        output(0, program);
+    void theRunsOfTheReleaseGoOn(@TempDir Path folder) throws Exception {
+        String archive = "../tests/compat/fixtures/sdks/java-" + release + ".tar.xz";
+        output(0, new ProcessBuilder("tar", "-xf", archive, "-C", folder.toString()));
+        Path data = folder.resolve("data");
         try (Engine engine = Program.builder(data).open()) {
             assertEquals("[tea, cup] bob", approve(engine.get(KEPT, "released-captures")));
             assertEquals("[SPRING] bob", approve(engine.get(KEPT, "released-named")));
             assertEquals(List.of(), logOf(engine.get("released-named")));
             Run<String> held = engine.get(KEPT, "released-held");
-            assertEquals("[2, 1] bob", approve(commit.equals(FIRST) ? held.retry() : held));
+            assertEquals("[2, 1] bob", approve(release.equals(FIRST) ? held.retry() : held));
             checkTheStaleSignal(engine.get(KEPT, "released-stale"));
             assertEquals("[] ann", heldText(engine.get(KEPT, "released-waiting")));
             assertEquals(List.of(), logOf(engine.get("released-captures")));
@@ -213,7 +186,7 @@ class ReleaseTest extends Scripts {
         }
         try (Engine engine = Program.builder(data).open()) {
             assertEquals(
-                    commit.equals(FIRST) ? "[8, 0] bob" : "[0, 0] bob", approve(engine.get(KEPT, "released-values")));
+                    release.equals(FIRST) ? "[8, 0] bob" : "[0, 0] bob", approve(engine.get(KEPT, "released-values")));
         }
     }
 }
