@@ -10,8 +10,8 @@ from tests.support.release import ROOT
 
 
 def tool(variable):
-    """Return the path of a tool, which the make target has installed."""
-    assert variable in os.environ, f"run this file by its make target, which sets {variable}"
+    """Return the path of a tool, which the stage has installed."""
+    assert variable in os.environ, f"run this file by its stage, which sets {variable}"
     return os.environ[variable]
 
 

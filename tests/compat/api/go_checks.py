@@ -13,7 +13,7 @@ from tests.support.release import (
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 MODULES = ("go", "go/fuseeotel", "go/fuseeproto")
-LISTED = {}
+LISTED = {r"Options\.FixedOrder: removed": "`FixedOrder` of `StepOptions` and `CompletionOptions`"}
 
 
 @cache

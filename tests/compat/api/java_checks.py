@@ -17,7 +17,12 @@ from tests.support.release import (
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 SOURCES = ("java/src/main", "java/src/generated", "java/spring-boot-starter/src/main")
 QUICK_JVM = "-XX:TieredStopAtLevel=1"
-LISTED = {}
+LISTED = {
+    r"^METHOD_REMOVED: .*com\.fasterxml\.jackson\.core\.type\.TypeReference": "`TypeReference` and",
+    r"^CONSTRUCTOR_REMOVED: fusee\.report\.(RunInfo with 52|RunSummary with 15) ": (
+        "the constructors of `RunInfo` and `RunSummary`"
+    ),
+}
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +35,7 @@ def libraries(tmp_path_factory):
     dependencies = project.find("{*}dependencies")
     dependencies.remove(dependencies.find("*[{*}version='${project.version}']"))  # The SDK itself.
     project.write(starter)
-    goal = "dependency:build-classpath", "-DincludeScope=compile", "-Dmdep.outputFile=path"
+    goal = "dependency:build-classpath", "-DincludeScope=test", "-Dmdep.outputFile=path"
     paths = []
     for folder in (tree / "java", starter.parent):
         output_of(folder, "mvn", "--batch-mode", "--quiet", *goal, MAVEN_OPTS=QUICK_JVM)

@@ -13,7 +13,7 @@ from tests.support.release import (
 )
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-LISTED = {}
+LISTED = {r"method_missing: \w+::fixed_order$": "`fixed_order` of `StepCall` and `Completion`"}
 
 
 def document(tree):
