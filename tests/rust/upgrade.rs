@@ -14,7 +14,8 @@ struct Approval {
 macro_rules! config {
     ($age:ident, $dir:expr, $host:expr) => {{
         let script = fusee::Workflow::new("script").define(async |ctx: fusee::Ctx, payees: Vec<char>| {
-            let (approve, mut paid) = (|| ctx.wait_for(fusee::Signal::<Approval>::new("approve")), String::new());
+            let (approve, mut paid) =
+                (|| ctx.wait_for(fusee::Signal::<Approval>::new("approve")), String::new());
             let is_stored = async || ctx.step("null", async |_, _| Ok(()), &Some(None::<u8>)).await.is_ok();
             let was_stored = ctx.info().id == "values" && is_stored().await;
             for &to in &payees {
@@ -38,13 +39,19 @@ macro_rules! config {
 
 async fn leave_runs(dir: &str, host: &str) -> fusee::Result<()> {
     let engine = fusee::Engine::open(config!(old, dir, host)).await?;
-    for (id, payees) in [("held", vec!['a', 'b']), ("open", vec!['a']), ("stale", vec![]), ("values", vec!['a'])] {
+    for (id, payees) in
+        [("held", vec!['a', 'b']), ("open", vec!['a']), ("stale", vec![]), ("values", vec!['a'])]
+    {
         let run = engine.start(fusee::Workflow::<_, String>::new("script"), id, &payees).await?;
         if payees.is_empty() {
             run.signal(fusee::Signal::new("approve"), &json!({"by": "stale", "via": "web"})).await?;
             run.signal(fusee::Signal::new("go"), &()).await?;
         }
-        while run.describe().await.map(|info| info.held.is_none() && info.status_text.unwrap_or_default().is_empty())? {
+        while run
+            .describe()
+            .await
+            .map(|info| info.held.is_none() && info.status_text.unwrap_or_default().is_empty())?
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
