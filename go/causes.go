@@ -59,14 +59,22 @@ func splitCauses(kind ErrorKind, data json.RawMessage) (fields map[string]json.R
 // restore returns the error as its registered type.
 func (e *Error) restore(t reflect.Type) (reflect.Value, error) {
 	fields, count := splitCauses(e.Kind, e.Data)
-	if count == treeMax {
+	if fields == nil {
 		return values.DecodeError(t, e.Data, e.Cause)
 	}
-	data, _ := wire.Marshal(fields)
+	cause := e.Cause
 	if count == causesDropped { // The type's methods may not expect nil.
-		return values.DecodeError(t, data, errorf(kindPlain, "the cause was not recorded"))
+		cause = errorf(kindPlain, "the cause was not recorded")
+	} else if count != treeMax {
+		cause = firstLinks(cause, count)
 	}
-	return values.DecodeError(t, data, firstLinks(e.Cause, count))
+	var answers netAnswers
+	if e.run == nil || e.run.keepsNetAnswers {
+		_ = json.Unmarshal(fields[netAnswersKey], &answers) // The key is usually absent.
+	}
+	delete(fields, netAnswersKey)
+	data, _ := wire.Marshal(fields)
+	return values.DecodeError(t, data, answers.around(cause))
 }
 
 // firstLinks returns a copy of the beginning of a chain.

@@ -137,6 +137,7 @@ type verdict struct {
 }
 
 func (v *verdict) Unwrap() error { return v.error }
+func (*verdict) isUnrecorded()   {}
 
 // errFinal finds the verdict of NonRetryable anywhere in a tree of errors.
 var errFinal = errors.New("fusee: not retryable")

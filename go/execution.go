@@ -69,6 +69,7 @@ type execution struct {
 	acceptsEdits    bool       // The run has format level 7, so a deploy may change its limits and empty results.
 	passesErrors    bool       // The run has format level 8, so the input of a step may hold errors.
 	ranksRaces      bool       // The run has format level 9, so the earliest arrival wins a race.
+	keepsNetAnswers bool       // The run has format level 9, so a restored error's cause says whether it is a timeout.
 	isNextCancelled bool       // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
@@ -94,6 +95,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		x.info.Schedule = ScheduledStart{start.Name, at, start.IsManual}
 	}
 	x.ctx, x.acceptsEdits, x.passesErrors = &Context{x}, begin.FormatLevel >= 7, begin.FormatLevel >= 8
+	x.keepsNetAnswers = begin.FormatLevel >= 9
 	if x.ranksRaces = begin.FormatLevel >= 9; x.ranksRaces {
 		x.codec = faithful(x.codec)
 	}

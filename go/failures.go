@@ -94,8 +94,16 @@ func kindOfType(t reflect.Type) ErrorKind {
 	return ErrorKind(t.String())
 }
 
+// An unrecorded error only adds methods to the one that it wraps.
+type unrecorded interface{ isUnrecorded() }
+
 // failureOf returns the recorded form of an error: its tree as one chain, in the order of errors.Is.
-func failureOf(err error) *wire.Error {
+func failureOf(err error) *wire.Error { return chainOf(err, true) }
+
+// failureWithoutNetAnswers is like failureOf, for the input of a step in a run below format level 9.
+func failureWithoutNetAnswers(err error) *wire.Error { return chainOf(err, false) }
+
+func chainOf(err error, hasNetAnswers bool) *wire.Error {
 	var chain []*wire.Error
 	var depths []int
 	var visit func(next error, depth int)
@@ -103,8 +111,12 @@ func failureOf(err error) *wire.Error {
 		if len(chain) == treeMax {
 			return
 		}
-		if _, ok := next.(*verdict); !ok {
-			chain, depths = append(chain, linkOf(next)), append(depths, depth)
+		if _, ok := next.(unrecorded); !ok {
+			link := linkOf(next)
+			if link.Exact && hasNetAnswers {
+				link.Data = withNetAnswers(link.Data, values.CauseOf(next))
+			}
+			chain, depths = append(chain, link), append(depths, depth)
 			depth++
 		}
 		for _, cause := range slices.Concat(wrappedBy(next), equivalentsOf(next), conversionsOf(next)) {

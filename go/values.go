@@ -110,7 +110,11 @@ func encodeStepInput[T any](x *execution, codec Codec, value T) (json.RawMessage
 	if !x.passesErrors || !values.HasErrors[T](codec) {
 		return encodeCall(x, codec, value, false)
 	}
-	return encoded(values.EncodeWithErrors(codec, value, x.reportLoss, failureOf))
+	record := failureOf
+	if !x.keepsNetAnswers {
+		record = failureWithoutNetAnswers
+	}
+	return encoded(values.EncodeWithErrors(codec, value, x.reportLoss, record))
 }
 
 func decode[T any](codec Codec, data json.RawMessage) (T, error) {
