@@ -108,6 +108,26 @@ func TestAValueThatLosesOnlyItsTypeWarnsAndGoesOn(t *testing.T) {
 	contains(t, fusee.Signal[any]("any").Send(t.Context(), run, fare), lostCents, "[lossy-value]")
 }
 
+func TestAStringThatIsCutWithinACharacterWarnsAndOtherBytesHold(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	engine := open(t, config)
+	passes := func(text string) script {
+		return func(ctx *fusee.Context, _ int) (string, error) {
+			result := must(fusee.Step(ctx, "cut", func(context.Context, none) (string, error) { return text, nil }, none{}))
+			return result + " " + must(fusee.Step(ctx, "echo", echo, []string{text}))[0], nil
+		}
+	}
+	t.Run("cut", func(t *testing.T) {
+		returns(t, start(t, engine, passes("Blåbær"[:3])), "Bl\ufffd Bl\ufffd")
+		logs(t, log, "code=lost-class")
+		contains(t, log, "level=WARN", "cut within a UTF-8 character")
+	})
+	t.Run("binary", func(t *testing.T) {
+		contains(t, heldText(t, start(t, engine, passes("\xff\x00"))), "is not UTF-8", "lossy-value")
+	})
+}
+
 func TestAsAnErrorALossHoldsTheRunAtEachPlace(t *testing.T) {
 	t.Parallel()
 	engine := open(t, newRefusingConfig())

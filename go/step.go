@@ -102,7 +102,7 @@ func encodeResult[O any](codec Codec, output O, a *attempt) (data json.RawMessag
 	if m := a.message; m != nil && m.Run == 0 && !m.Hosted { // Python refuses null for a list.
 		codec = values.Unwrapped(codec)
 	}
-	if data, err = values.Encode(codec, output, a.reportLoss); err != nil {
+	if data, err = values.EncodeResult(codec, output, a.reportLoss); err != nil {
 		return nil, unstorable{errorf(ErrEncode, "%v", err)}
 	}
 	return data, nil

@@ -366,10 +366,10 @@ func TestErrors(t *testing.T) {
 	})
 	t.Run("a result that cannot be stored is not retried", func(t *testing.T) {
 		engine := fuseetest.Open(t, lenient(newConfig()))
-		for i, result := range []string{"\xff", strings.Repeat("x", 5<<20)} {
+		for i, result := range []any{map[string]int{"\xff": 1}, strings.Repeat("x", 5<<20)} {
 			is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-				code := func(context.Context, none) (string, error) { return result, nil }
-				return fusee.Step(ctx, "bad", code, none{}, fusee.Attempts(3))
+				code := func(context.Context, none) (any, error) { return result, nil }
+				return "", errorOf(fusee.Step(ctx, "bad", code, none{}, fusee.Attempts(3)))
 			}, again).Result(t.Context())), fusee.ErrPayload)
 			equal(t, len(fuseetest.Calls[none](engine, "bad")), i+1)
 		}

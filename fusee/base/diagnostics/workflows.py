@@ -128,7 +128,7 @@ ENTRIES = (
         stops="run",
         is_strict=True,
         per="run",
-        languages=("Python", "TypeScript", "Go", "Java"),
+        languages=ALL,
     ),
     Diagnostic(
         "unreadable-signal",
@@ -274,7 +274,8 @@ ENTRIES = (
     Diagnostic(
         "lost-class",
         "No type is declared for a value, so its stored copy has all its data, but is a plain"
-        " tuple, list or map.",
+        " tuple, list or map. In Go, it also reports a time that keeps its offset, but not its"
+        " `Location`, and a string that is cut within a UTF-8 character.",
         "Nothing, if the receiver needs only the data. Otherwise declare the value's class.",
         stops="run",
         languages=("Python", "Go", "Java"),

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math/big"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf16"
@@ -34,7 +35,13 @@ var (
 
 // Encode returns the JSON of a value that will be read as a T.
 func Encode[T any](c Codec, value T, report Report) (json.RawMessage, error) {
-	return encode(c, reflect.ValueOf(&value).Elem(), report)
+	return encode(c, reflect.ValueOf(&value).Elem(), report, isFaithful(c))
+}
+
+// EncodeResult is like [Encode], for the result of a step. It takes a string that is not UTF-8 in a
+// run of any format level, because no replay encodes a result again.
+func EncodeResult[T any](c Codec, value T, report Report) (json.RawMessage, error) {
+	return encode(c, reflect.ValueOf(&value).Elem(), report, true)
 }
 
 // EncodeInput is like [Encode], but returns nothing for struct{}: a call without an argument.
@@ -47,7 +54,7 @@ func EncodeInput[T any](c Codec, value T, report Report) (json.RawMessage, error
 
 // EncodeDynamic returns the JSON of a value that will be read as its dynamic type.
 func EncodeDynamic(c Codec, value any, report Report) (json.RawMessage, error) {
-	return encode(c, dynamic(value), report)
+	return encode(c, dynamic(value), report, isFaithful(c))
 }
 
 func dynamic(value any) reflect.Value {
@@ -57,7 +64,7 @@ func dynamic(value any) reflect.Value {
 	return copyOf(reflect.ValueOf(value))
 }
 
-func encode(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
+func encode(c Codec, v reflect.Value, report Report, takesAnyText bool) (json.RawMessage, error) {
 	if v.Type() == none {
 		return json.RawMessage("null"), nil
 	}
@@ -71,8 +78,11 @@ func encode(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
 	if err := Check(c, v.Type()); err != nil {
 		return nil, err
 	}
-	var found inspection
+	found := inspection{takesAnyText: takesAnyText && report != nil}
 	data, err := found.write(c, v)
+	for i := 0; err == nil && i < len(found.textLosses); i++ {
+		err = report(found.textLosses[i])
+	}
 	if err == nil {
 		err = found.verify(c, v, data, report)
 	}
@@ -117,6 +127,9 @@ type inspection struct {
 	needsScan bool         // The value is deep, or a part of it writes its own JSON.
 
 	mayHaveZone bool // A time is not in UTC, or is within a type that writes itself.
+
+	takesAnyText bool // A string that is not UTF-8 is a loss, and no error.
+	textLosses   []Loss
 }
 
 // write returns the JSON of an addressable value under the default or the standard codec.
@@ -171,9 +184,7 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 	var err error
 	switch kind := v.Kind(); kind {
 	case reflect.String:
-		if !utf8.ValidString(v.String()) {
-			return errText
-		}
+		err = found.visitText(v.String())
 	case reflect.Pointer, reflect.Interface:
 		if v.IsNil() {
 			return nil
@@ -193,7 +204,11 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 	case reflect.Map:
 		found.hasNil = found.hasNil || v.IsNil()
 		for entry := v.MapRange(); err == nil && entry.Next(); {
-			if err = found.visit(entry.Key(), depth+1); err == nil {
+			key := entry.Key()
+			if key.Kind() == reflect.String && !shapeOf(key.Type()).isOpaque && !utf8.ValidString(key.String()) {
+				return errText // Two such keys could become one.
+			}
+			if err = found.visit(key, depth+1); err == nil {
 				err = found.visit(entry.Value(), depth+1)
 			}
 		}
@@ -205,6 +220,19 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 		}
 	}
 	return err
+}
+
+func (found *inspection) visitText(text string) error {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	if !found.takesAnyText {
+		return errText
+	}
+	if loss := lossOfText(text); !slices.Contains(found.textLosses, loss) {
+		found.textLosses = append(found.textLosses, loss)
+	}
+	return nil
 }
 
 // hasParts reports whether the items of a list are more than plain booleans and numbers.

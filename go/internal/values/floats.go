@@ -16,6 +16,11 @@ type Faithful struct {
 	lacksZones bool // See [WithoutZones].
 }
 
+func isFaithful(c Codec) bool {
+	_, ok := c.(Faithful)
+	return ok
+}
+
 // Unwrapped returns a codec without [Faithful]. The default one then writes what other languages take.
 func Unwrapped(c Codec) Codec {
 	if faithful, ok := c.(Faithful); ok {
