@@ -12,7 +12,7 @@ from fusee.base.limits import DEBOUNCED_INPUT_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.engine.commands.start import unknown_queue
 lazy from fusee.api.requests import StartRequest
-lazy from fusee.sdk.queues import DEFINED_NAMES
+lazy from fusee.sdk import queues as sdk_queues
 
 LOGGER = logger("fusee")
 _SIMILARITY = 0.8
@@ -40,7 +40,7 @@ def undefined_queue(request: StartRequest) -> str:
     queue = None if request.options is None else request.options.queue
     if queue is None:
         return ""
-    return "" if queue.name in DEFINED_NAMES else queue.name
+    return "" if queue.name in sdk_queues.DEFINED_NAMES else queue.name
 
 
 def check_queue(name: str, known: Collection[str] | None) -> None:
@@ -55,7 +55,7 @@ def check_queue(name: str, known: Collection[str] | None) -> None:
         return
     from difflib import get_close_matches
 
-    defined = list(DEFINED_NAMES)
+    defined = list(sdk_queues.DEFINED_NAMES)
     if get_close_matches(name.lower(), [one.lower() for one in defined], 1, _SIMILARITY):
         error = unknown_queue(name, defined)
         advice = worded("pass its fusee.Queue instead of its name", "list it here too")

@@ -36,6 +36,7 @@ _OWN_PURPOSES = _prefixes("""
     prometheus_client.values sentry_sdk.client sentry_sdk.scope
     bdb pdb coverage debugpy pydevd _pydevd_bundle _pydevd_sys_monitoring weakref
     fusee.engine fusee.io fusee.record fusee.sdk.interceptors fusee.sdk.loader fusee.sdk.ops.values
+    fusee.values
 """)
 """What these call is no workflow code, even if it is the application's, such as a log filter or
 the clock that a test has given the engine.

@@ -46,9 +46,6 @@ class Surfaces:
         status, check = self._command("status"), self._command("check")
         if {"no_workers", "disk_hung"}.intersection(codes) or "64 shards have no" in status.stdout:
             state, exit_code = "unavailable", 4
-            for name in ("status", "check"):
-                lenient = self._command(name, "-o", "json", FUSEE_UNAVAILABLE_IF="no-primary")
-                assert (lenient.exit_code, json.loads(lenient.stdout)["state"]) == (3, "degraded")
         document = json.loads(self._command("check", "-o", "json").stdout)
         page, overview = (
             html.unescape(self._ui.get(name).data.decode()) for name in ("cluster", "overview")

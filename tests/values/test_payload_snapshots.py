@@ -16,7 +16,7 @@ import pytest
 
 from fusee.base.errors import DecodeError, EncodeError
 from fusee.base.run_rules import call_at_level
-from fusee.values.codec import model_snapshots, native, scalars, snapshots, source
+from fusee.values.codec import model_snapshots, native, pydantic_models, scalars, snapshots, source
 from fusee.values.codec.exact import EXACT_MARK
 from fusee.values.codec.payload import clear_codec_cache, codec_for
 from fusee.values.codec.plan import JsonSource
@@ -78,7 +78,7 @@ def compare(seed, in_model, **config):
     fast = outcomes(annotation, values)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(snapshots.Snapshotter, "take", lambda *args: None)
-        patch.setattr(model_snapshots, "analyse", lambda *args, **kwargs: None)
+        patch.setattr(pydantic_models, "analyse", lambda *args, **kwargs: None)
         general = outcomes(annotation, values)
     clear_codec_cache()
     return fast, general

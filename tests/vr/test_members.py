@@ -11,7 +11,7 @@ from fusee.base.ids import OpNumber
 from fusee.log.batch import BatchKind, build_batch, decode_batch
 from fusee.log.superblock import BatchId, Member
 from fusee.vr.reconfig.members import (
-    GUESTS_FROM,
+    NON_VOTERS_FROM,
     MemberTable,
     after_removing,
     sections_of,
@@ -43,10 +43,10 @@ def test_who_takes_over_a_slot_is_somebody_else():
     before, after = MemberTable(1, OLD), MemberTable(2, (OLD[0], NEW, OLD[2]))
 
     assert before.place_of(OLD[1].incarnation, 1) == 1
-    assert after.place_of(OLD[1].incarnation, 1) == GUESTS_FROM + 1
+    assert after.place_of(OLD[1].incarnation, 1) == NON_VOTERS_FROM + 1
     assert after.place_of(NEW.incarnation, 1) == 1
-    assert before.without(after) == (replace(OLD[1], slot=GUESTS_FROM + 1),)
-    assert after.without(before) == (replace(NEW, slot=GUESTS_FROM + 1),)
+    assert before.without(after) == (replace(OLD[1], slot=NON_VOTERS_FROM + 1),)
+    assert after.without(before) == (replace(NEW, slot=NON_VOTERS_FROM + 1),)
 
 
 @pytest.mark.parametrize("removed", list(combinations(range(5), 2)))

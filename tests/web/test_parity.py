@@ -116,7 +116,7 @@ def differences(classes, routes):
             found.append(f"{name} has no route")
             continue
         for argument, parameter in list(inspect.signature(calls[name]).parameters.items())[1:]:
-            if parameter.annotation == "None":
+            if parameter.annotation is None:
                 continue  # It exists only to be refused with advice.
             if not {argument, *FIELDS_OF.get(argument, ())} & fields_of(route):
                 found.append(f"the route of {name} lacks {argument}")

@@ -19,9 +19,9 @@ from tests.worker.flows import BlockedThread, one_step, sleeper, takes_two
 
 
 @pytest.fixture
-def level_4(monkeypatch):
-    """A new server takes the level of its first worker. At this one, there are no stragglers."""
-    monkeypatch.setattr("fusee.worker.backend.NEWEST_LEVEL", 4)
+def without_stragglers(monkeypatch):
+    """Every step is beyond the bound of stragglers, and so gets only the grace period."""
+    monkeypatch.setattr("fusee.worker.stragglers.STRAGGLERS_MAX", 0)
 
 
 async def first_to_move(site, worker, *workflows):
@@ -61,7 +61,7 @@ async def test_a_move_waits_for_a_running_function_and_stalls_no_other_shard(tmp
         assert (held.calls, held.cancelled) == (["slow", "quick"], [])
 
 
-@pytest.mark.usefixtures("level_4")
+@pytest.mark.usefixtures("without_stragglers")
 @with_manual_time
 async def test_a_function_that_outlasts_the_grace_runs_again_on_the_next_owner(tmp_path, caplog):
     first, second = Held(), Held()
@@ -81,7 +81,7 @@ async def test_a_function_that_outlasts_the_grace_runs_again_on_the_next_owner(t
         assert "was cut off by the move of its shard" in caplog.text
 
 
-@pytest.mark.usefixtures("level_4")
+@pytest.mark.usefixtures("without_stragglers")
 @with_manual_time
 async def test_a_thread_that_outlasts_the_grace_still_delivers_its_result(tmp_path):
     flow = one_step(blocked := BlockedThread())

@@ -13,7 +13,6 @@ from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Role
 from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import (
-    BecomeLearner,
     GetStatus,
     GroupCreated,
     OperationStarted,
@@ -25,7 +24,15 @@ from fusee.wire.admin_messages import (
 )
 from tests.support.aio import in_loop
 from tests.support.fakes.ram_device import RamDevice
-from tests.support.fakes.replica_statuses import GROUP, blank, dead, heard, standing, table
+from tests.support.fakes.replica_statuses import (
+    GROUP,
+    blank,
+    dead,
+    heard,
+    learner_request,
+    standing,
+    table,
+)
 
 
 def without(slot):
@@ -137,16 +144,18 @@ async def test_a_blank_directory_learns_only_as_what_it_is_reserved_for():
         device, ReplicaIdentity("orders", "r1", "r1:7001", "1.0.3"), Environment()
     )
     own = table(life=1)[1]
-    assert await refusal(node, BecomeLearner(GROUP, 1, table(), own)) == "not_reserved"
+    assert await refusal(node, learner_request(GROUP, 1, table(), own)) == "not_reserved"
     reserved = await node.answer(Reserve(GROUP, 1))
     assert isinstance(reserved, Reserved)
     own = replace(own, incarnation=reserved.incarnation)
-    assert await refusal(node, BecomeLearner(b"another group!!!", 1, table(), own)) == "reserved"
-    assert await refusal(node, BecomeLearner(GROUP, 1, table(), replace(own, slot=2))) == "reserved"
-    assert await refusal(node, BecomeLearner(GROUP, 1, table(), table(life=1)[1])) == "bad_table"
-    assert await refusal(node, BecomeLearner(GROUP, 1, table()[:2], own)) == "bad_table"
+    assert await refusal(node, learner_request(b"another group!!!", 1, table(), own)) == "reserved"
+    assert (
+        await refusal(node, learner_request(GROUP, 1, table(), replace(own, slot=2))) == "reserved"
+    )
+    assert await refusal(node, learner_request(GROUP, 1, table(), table(life=1)[1])) == "bad_table"
+    assert await refusal(node, learner_request(GROUP, 1, table()[:2], own)) == "bad_table"
     assert load_superblock(device) is None
-    assert await node.answer(BecomeLearner(GROUP, 1, table(), own)) == GroupCreated()
+    assert await node.answer(learner_request(GROUP, 1, table(), own)) == GroupCreated()
 
 
 async def refusal(node, question):

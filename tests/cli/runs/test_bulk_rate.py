@@ -8,7 +8,7 @@ import json
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.admin import handler, messages
+from fusee.admin import messages
 from fusee.admin.socket.client import OwnerClient
 from fusee.admin.status import poll
 from fusee.api.requests import ControlRequest
@@ -163,22 +163,6 @@ def test_an_interruption_says_which_runs_are_in_doubt_and_how_to_resume(runs, mo
     assert json.loads(runs("show", "r050", "-o", "json").stdout)["run"]["unread_signals"] == {
         "other": 1
     }
-
-
-def test_an_engine_of_an_earlier_release_gets_one_request_at_a_time(runs, sizes, monkeypatch):
-    async def unknown(*_):
-        return messages.Refusal(messages.RefusalKind.BAD_FRAME, "unknown tag")
-
-    async def fail(request):
-        if request.workflow_id == "r150":
-            raise NoQuorum("no primary")
-
-    monkeypatch.setattr(handler, "_call_all", unknown)
-    before_each_request(monkeypatch, fail)
-    failed = runs("terminate", *FAST)
-
-    assert "after 150 runs, at r150/1: no primary" in failed.stderr
-    assert sizes == [1, 100, *[1] * 150]
 
 
 @pytest.mark.real

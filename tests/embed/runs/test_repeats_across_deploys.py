@@ -50,7 +50,7 @@ async def test_a_host_does_not_refuse_another_order_of_a_set_or_a_map(monkeypatc
             True,
             "changed",
         )
-        with pytest.raises(fusee.FuseeError, match="start-input-differs"):
+        with pytest.raises(ValueError, match="start-input-differs"):
             await send_all(engine, {"cents": 5, "to": ["chat", "chat"]})
 
 

@@ -11,7 +11,15 @@ from sim import bug_injection, bugs
 
 def _bug(test, module, fragment, instead):
     """Return a bug. Its scenario is the test that must fail."""
-    return bugs.Bug("", __file__, "", f"fusee.integrations.{module}", "", test, fragment, instead)
+    return bugs.Bug(
+        name="",
+        description="",
+        module=f"fusee.integrations.{module}",
+        fragment=fragment,
+        instead=instead,
+        level="",
+        scenario=test,
+    )
 
 
 _STEPS = "test_steps.py::test_a_step_is_done_once_whichever_statement_breaks"

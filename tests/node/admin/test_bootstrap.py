@@ -19,7 +19,6 @@ from fusee.log import superblock as sb
 from fusee.log.superblock import BatchId
 from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import (
-    BecomeLearner,
     CreateGroup,
     GetStatus,
     GroupCreated,
@@ -35,7 +34,7 @@ from fusee.wire.admin_messages import (
 from tests.support.aio import in_loop
 from tests.support.fakes.crash_device import CrashDevice, Death, Failure
 from tests.support.fakes.ram_device import PowerLost
-from tests.support.fakes.replica_statuses import GROUP, standing, table
+from tests.support.fakes.replica_statuses import GROUP, learner_request, standing, table
 from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import INCARNATION, filled, open_log
 
@@ -130,7 +129,7 @@ async def test_a_learner_whose_log_was_removed_by_hand_has_no_identity_left():
     blanks = Blanks()
     reserved = await blanks.ask(SEEDS[1], Reserve(GROUP, 1))
     own = msgspec.structs.replace(table()[1], incarnation=reserved.incarnation)
-    assert await blanks.ask(SEEDS[1], BecomeLearner(GROUP, 1, table(), own)) == GroupCreated()
+    assert await blanks.ask(SEEDS[1], learner_request(GROUP, 1, table(), own)) == GroupCreated()
     del blanks.devices[1].content[sb.FILE]
     blanks.restart()
     said = await blanks.ask(SEEDS[1], GetStatus())
@@ -239,7 +238,7 @@ async def test_who_is_in_the_table_already_does_not_learn_and_names_init():
     blanks = Blanks()
     reserved = await blanks.ask(SEEDS[2], Reserve(GROUP, 2))
     own = msgspec.structs.replace(table()[2], incarnation=reserved.incarnation)
-    answer = await blanks.ask(SEEDS[2], BecomeLearner(GROUP, 1, (*table()[:2], own), own))
+    answer = await blanks.ask(SEEDS[2], learner_request(GROUP, 1, (*table()[:2], own), own))
     assert isinstance(answer, RequestRefusal)
     assert "fusee cluster init" in answer.text
     assert blanks.devices[2].size(sb.FILE) < 0

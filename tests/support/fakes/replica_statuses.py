@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import msgspec
 
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.log.superblock import Member
-from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
+from fusee.wire.admin_messages import BecomeLearner, PeerReport, ReplicaCondition, StatusReply
 
 GROUP = bytes.fromhex("9f3c71ab4d0e42c5a8b1c6d7e8f90123")
 NOW_US = 1_796_000_000_000_000
+
+
+learner_request = partial(BecomeLearner, format_level=OLDEST_LEVEL)
 
 
 def table(size: int = 3, *, life: int = 0) -> tuple[Member, ...]:
@@ -46,6 +51,7 @@ def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **chang
         commit_op=op,
         readable_level=OLDEST_LEVEL,
         format_level=OLDEST_LEVEL,
+        silence_ms=2_000,
         peers=tuple(PeerReport(other, is_connected=True, heard_ms=4, **acked) for other in others),
     )
     return msgspec.structs.replace(sound, **changes)
