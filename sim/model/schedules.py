@@ -21,7 +21,6 @@ from fusee.sdk.schedules.state import Overlap
 from sim.checkers.schedules import is_scheduled, wrong_starts
 from sim.model.caller import Call, Caller, address
 from sim.model.semantics.events import Request
-from sim.model.semantics.old_runs import REFUSAL
 from sim.model.semantics.schedules import Firing, ScheduleRules
 
 if TYPE_CHECKING:
@@ -116,10 +115,8 @@ class ScheduleClient:
         return reply
 
     async def _edit(self) -> None:
-        """Put a new program. An engine below level 4 refuses that until its upgrade."""
-        program = self._generator.program()
-        while (await self.put(program)).error == REFUSAL:
-            await self._sleep(0.1)
+        """Put a new program."""
+        await self.put(self._generator.program())
 
     async def put(self, program: Program) -> Result:
         """Create or edit the schedule, with random times and options."""

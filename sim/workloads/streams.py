@@ -30,7 +30,7 @@ from fusee.values.failure.encode import decode_failure
 from sim.checkers.streams import Cursor, ReaderChecker, wrong_entries
 from sim.model import upgrade
 from sim.model.old_runs import old_id, run_level_of
-from sim.workloads.queues import keys_of
+from sim.workloads.schedules import keys_of
 from sim.workloads.stream_writers import (
     ASK,
     NOTE,

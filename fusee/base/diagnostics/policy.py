@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.diagnostics.entry import Action, Diagnostic, Finding
+from fusee.base.language import is_host
 from fusee.base.run_rules import RunRules
 lazy from fusee.base.diagnostics.catalogue import CATALOGUE
 
@@ -74,6 +75,11 @@ def stop_text(finding: Finding) -> str:
 
 def hold_text(finding: Finding) -> str:
     """Return the text of the hold for a diagnostic that is an error."""
+    if finding.code == "lossy-value" and is_host():  # `--accept` does not reach the SDK's codec.
+        return (
+            f"{finding.message}\n  The diagnostic {finding.code} is an error. To accept it, give it"
+            ' the action "warn" in the setting `diagnostics`'
+        )
     return (
         f"{finding.message}\n  The diagnostic {finding.code} is an error. To let this run go on"
         f" nevertheless, use `fusee runs retry ID --accept {finding.code}`. To accept it for all"

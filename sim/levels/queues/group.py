@@ -10,7 +10,7 @@ from sim.levels import cluster
 from sim.levels.model.group import LEFT_OUT
 from sim.levels.schedules.group import Options
 from sim.model.upgrade import Upgrade, first_level
-from sim.workloads import queues
+from sim.workloads import queues, schedules
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     without, level = options.without | LEFT_OUT, first_level(seed, options.without)
     if level < NEWEST_LEVEL:
         without |= {AWAY}  # An upgrade needs every member.
-    keys = queues.keys_of(seed)
+    keys = schedules.keys_of(seed)
     lived = Seed(seed, cluster.Options(without, options.events_max, keys=keys, format_level=level))
     outcome = lived.run()
     lived.group.dismantle()

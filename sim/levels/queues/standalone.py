@@ -10,7 +10,7 @@ from sim.levels import full
 from sim.levels.model.standalone import LEFT_OUT
 from sim.levels.schedules.standalone import Options
 from sim.model.upgrade import Upgrade, first_level
-from sim.workloads import queues
+from sim.workloads import queues, schedules
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -28,7 +28,7 @@ class Seed(full.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         level = self._first_level = first_level(seed, options.without)
-        without, keys = options.without | LEFT_OUT, queues.keys_of(seed)
+        without, keys = options.without | LEFT_OUT, schedules.keys_of(seed)
         super().__init__(seed, full.Options(without, options.events_max, keys=keys))
         self.world.settings = replace(self.world.settings, format_level=level)
 
