@@ -53,12 +53,11 @@ def server_of(client):
     ],
     ids=str,
 )
-def test_a_replica_that_cannot_serve_only_names_the_others(fusee, group, changes):
+def test_a_replica_that_cannot_serve_only_names_the_others(group, changes):
     group.change([SEED], **changes)
 
-    counted = fusee("runs", "count", "--seed", group.addresses[SEED])
-
-    assert counted.stdout in ("0\n", "2\n")
+    with client_of(group, SEED) as client:
+        assert server_of(client) in (0, 2)
 
 
 def test_a_blank_replica_leads_to_those_of_its_configuration(group):

@@ -162,7 +162,7 @@ async def queued(ctx: Context, kind: str, timeout: float | None) -> None:
             await options.step(stubborn if kind == "thread" else obedient)
 
 
-async def waits_for_function(engine, end, kind="thread", queue=SERIAL):
+async def waits_for_function(engine, end, kind="thread", queue=SERIAL, *, is_patient=False):
     """End a run while its function runs, and return whether the next run waits for that."""
     has_begun.clear()
     may_return.clear()
@@ -177,6 +177,8 @@ async def waits_for_function(engine, end, kind="thread", queue=SERIAL):
     following = await engine.options(queue=queue).start(queued, "b", "none", None)
     await end_run(engine, run, end)
     await pass_time(4 * CHECK_S_MAX)
+    if is_patient:  # The thread of the run store needs real time to read a backlog.
+        await in_time(following.result())
     has_waited = (await following.describe()).status == "running"
     may_return.set()
     if keeping is not None:
@@ -205,7 +207,7 @@ async def test_a_server_keeps_the_slot_for_the_function_of_a_worker(tmp_path):
 @with_manual_time
 async def test_the_next_run_does_not_wait_if_the_function_stops_or_the_queue_has_only_a_rate(how):
     async with Engine.open(":memory:", workflows=[queued]) as engine:
-        assert not await waits_for_function(engine, "terminate", **how)
+        assert not await waits_for_function(engine, "terminate", is_patient=True, **how)
 
 
 @with_manual_time

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from functools import partial
 
 import msgspec
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_init
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.errors import DirectoryRefused
+from fusee.base.format_levels import OLDEST_LEVEL
 from fusee.base.replica_settings import MODE, ReplicaSettings
 from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
@@ -217,12 +219,13 @@ async def test_of_two_founders_at_once_one_is_stopped_at_the_first_replica():
 async def test_a_blank_replica_takes_only_the_table_it_was_reserved_for():
     blanks = Blanks()
     node = blanks.nodes[SEEDS[0]]
-    refused = [CreateGroup(GROUP, table()), HandOver(GROUP, 1, 2)]
+    create = partial(CreateGroup, format_level=OLDEST_LEVEL)
+    refused = [create(GROUP, table()), HandOver(GROUP, 1, 2)]
     assert [(await node.answer(one)).reason for one in refused] == ["not_reserved", "not_leading"]
     assert isinstance(await node.answer(Reserve(GROUP, 0)), Reserved)
     for question, reason in (
-        (CreateGroup(GROUP, table()), "bad_table"),
-        (CreateGroup(FRESH, table()), "reserved"),
+        (create(GROUP, table()), "bad_table"),
+        (create(FRESH, table()), "reserved"),
         (Reserve(FRESH, 0), "reserved"),
         (Reserve(GROUP, 1), "reserved"),
         (Release(FRESH), "reserved"),
