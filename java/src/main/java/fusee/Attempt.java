@@ -105,7 +105,7 @@ final class Attempt implements Runnable {
             public Json call(Codec codec, Json input) throws Exception {
                 I value;
                 try {
-                    value = codec.decodeStepInput(input, types.input());
+                    value = codec.decodeWithExceptions(input, types.input());
                 } catch (PayloadException e) {
                     throw new Undecodable(e);
                 }
@@ -119,7 +119,7 @@ final class Attempt implements Runnable {
 
             @Override
             public void check(Codec codec, Json input) {
-                codec.decodeStepInput(input, types.input());
+                codec.decodeWithExceptions(input, types.input());
             }
         };
     }

@@ -48,11 +48,17 @@ final class Codec {
      * @param appliesJackson3 the annotations that only Jackson 3 has apply
      * @param refusesGuesses it refuses an object in which no key matches, and a time without a unit
      * @param reportsJdkLosses it reports a scalar of the JDK that loses its class, and a collection that loses its order
+     * @param keepsExceptions the fields of an exception may hold exceptions, and it reports one that loses its class
      */
-    record Rules(boolean storesSameData, boolean appliesJackson3, boolean refusesGuesses, boolean reportsJdkLosses) {
-        static final Rules PRESENT = new Rules(true, true, true, true);
-        static final Rules BELOW_LEVEL_9 = new Rules(true, false, false, false);
-        static final Rules BELOW_LEVEL_7 = new Rules(false, false, false, false);
+    record Rules(
+            boolean storesSameData,
+            boolean appliesJackson3,
+            boolean refusesGuesses,
+            boolean reportsJdkLosses,
+            boolean keepsExceptions) {
+        static final Rules PRESENT = new Rules(true, true, true, true, true);
+        static final Rules BELOW_LEVEL_9 = new Rules(true, false, false, false, false);
+        static final Rules BELOW_LEVEL_7 = new Rules(false, false, false, false, false);
     }
 
     static final int DEPTH_MAX = 60;
@@ -76,7 +82,7 @@ final class Codec {
     /** Gets the text of each loss. It may throw, which refuses the value. */
     private final Consumer<Losses.Loss> reporter;
 
-    /** Records the exceptions in the inputs of steps. It is null in a codec that belongs to no {@link Setup}. */
+    /** Records the exceptions within a value. It is null in a codec that belongs to no {@link Setup}. */
     volatile Failures failures;
 
     /** The codecs that {@link #with} has made. They share this map. */
@@ -144,7 +150,7 @@ final class Codec {
         });
     }
 
-    /** Returns a codec that also stores exceptions. An input without any never needs it. */
+    /** Returns a codec that also stores exceptions. A value without any never needs it. */
     private synchronized Codec withExceptions() {
         if (withExceptions == null) {
             Consumer<JsonMapper.Builder> module = own -> own.addModule(new PassedExceptions(() -> failures));
@@ -172,14 +178,14 @@ final class Codec {
         }
     }
 
-    /** Reads what {@link #encodeStepInput} has written. */
+    /** Reads what {@link #encodeStepInput} or {@link #encodeDetail} has written. */
     @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"})
-    <T> T decodeStepInput(Json json, Type type) {
+    <T> T decodeWithExceptions(Json json, Type type) {
         Object copy = fromSnapshot(json, type);
         if (copy != null) {
             return (T) copy;
         }
-        if (json != null && json.text().contains(PassedExceptions.KEY)) {
+        if (json != null && json.text().contains('"' + PassedExceptions.KEY + '"')) {
             return withExceptions().decode(json, type);
         }
         try {
@@ -278,13 +284,25 @@ final class Codec {
 
     /** Like {@link #encode}, for a field of an exception. A failure must not hold its run for a Long in its details. */
     Json encodeDetail(Object value, Type type) {
-        return encode(value, type, Use.DETAIL);
+        try {
+            return encode(value, type, Use.DETAIL);
+        } catch (EncodeException e) {
+            if (!rules.keepsExceptions) {
+                throw e;
+            }
+            return withExceptions().encode(value, type, Use.DETAIL_WITH_EXCEPTIONS);
+        }
+    }
+
+    boolean keepsExceptions() {
+        return rules.keepsExceptions;
     }
 
     private enum Use {
         VALUE,
         STEP_INPUT,
-        DETAIL
+        DETAIL,
+        DETAIL_WITH_EXCEPTIONS
     }
 
     private Json encode(Object value, Type type, Use use) {
@@ -306,7 +324,10 @@ final class Codec {
             return withExceptions()
                     .encode(value, type); // Jackson writes the JDK's exceptions, but loses their classes.
         }
-        var losses = new Losses(type, rules.reportsJdkLosses && use != Use.DETAIL);
+        if (use == Use.DETAIL && rules.keepsExceptions && json.text().contains("\"stackTrace\"")) {
+            throw new EncodeException("the value may hold an exception", null); // The caller tries the other codec.
+        }
+        var losses = new Losses(type, rules.reportsJdkLosses && (use == Use.VALUE || use == Use.STEP_INPUT));
         String difference;
         try {
             difference = compare(value, json, type, binding, losses);

@@ -80,7 +80,10 @@ final class Differences {
     /** Whether another class or the loss of any comparator is a difference, as below format level 7. */
     private final boolean isFormer;
 
+    private final boolean reportsExceptions;
+
     Differences(ObjectMapper mapper, Codec.Rules rules) {
+        this.reportsExceptions = rules.keepsExceptions();
         this.isFormer = !rules.storesSameData();
         this.mapper = mapper;
         this.trees = mapper.reader(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY);
@@ -233,6 +236,11 @@ final class Differences {
             between(optional.orElse(null), copy, losses);
         } else if (value instanceof Object[] items && copy instanceof Collection<?> copies) {
             ofItems(Arrays.asList(items), copies, losses);
+        } else if (reportsExceptions
+                && value instanceof Throwable
+                && copy != null
+                && (isOfJdk(value.getClass()) || PassedExceptions.isIn(mapper))) {
+            losses.addException(value, copy);
         } else if (value != null && isOfJdk(value.getClass())) {
             if (!(value instanceof CharSequence) && (copy instanceof String || copy instanceof Number)) {
                 losses.addScalar(value, copy);

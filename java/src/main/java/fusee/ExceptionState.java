@@ -23,6 +23,11 @@ final class ExceptionState {
     private static final Json CAUSE = new Json("\"$cause\"");
     private static final int FIELD_LENGTH_MAX = 16 << 10;
 
+    /** The exceptions whose fields this thread is writing, the outermost first. */
+    private static final ScopedValue<List<Throwable>> ENCLOSING = ScopedValue.newInstance();
+
+    private static final int NESTING_MAX = 8;
+
     /** The JDK keeps its fields private. For these classes, the getters give the arguments of a public constructor. */
     private static final Map<String, List<String>> GETTERS = Map.of(
             "java.sql.SQLException", List.of("getMessage", "getSQLState", "getErrorCode"),
@@ -76,6 +81,18 @@ final class ExceptionState {
         }
     }
 
+    /** Refuses an exception in a field if it is nested too deeply, or if its record would not end. */
+    @SuppressWarnings("ReferenceEquality") // An exception may define its own equals.
+    static void checkNesting(Throwable error) {
+        List<Throwable> enclosing = ENCLOSING.orElse(List.of());
+        if (enclosing.size() > NESTING_MAX) {
+            throw new IllegalArgumentException("it has more than " + NESTING_MAX + " levels of exceptions");
+        }
+        if (Failures.chainOf(error).stream().anyMatch(link -> enclosing.stream().anyMatch(outer -> outer == link))) {
+            throw new IllegalArgumentException("it leads back to an exception that holds it");
+        }
+    }
+
     /** Returns the state, or null if there is none. A field that cannot be stored must not change which catch block runs. */
     Json write(Throwable error, Codec codec, Consumer<String> warn) throws Throwable {
         var data = new Message();
@@ -84,10 +101,14 @@ final class ExceptionState {
                 data.put("$" + getter, Json.of(type.getMethod(getter).invoke(error)));
             }
         }
+        var enclosing = ScopedValue.where(
+                ENCLOSING,
+                Stream.concat(ENCLOSING.orElse(List.of()).stream(), Stream.of(error))
+                        .toList());
         for (var field : fields.entrySet()) {
             Json json = Json.NULL;
             try {
-                json = write(field.getValue().get(error), field.getValue(), error, codec);
+                json = enclosing.call(() -> write(field.getValue().get(error), field.getValue(), error, codec));
             } catch (PayloadException e) {
                 warn.accept("the field " + field.getKey() + " is null in the copy of " + type.getName() + ": "
                         + e.getMessage());
@@ -115,10 +136,15 @@ final class ExceptionState {
             return Json.NULL;
         }
         if (value instanceof Throwable) {
-            if (value != error.getCause()) {
+            if (value == error.getCause()) {
+                return CAUSE;
+            }
+            if (!codec.keepsExceptions()) {
                 throw new EncodeException("it is an exception, but not the cause", null);
             }
-            return CAUSE;
+            if (!Throwable.class.isAssignableFrom(field.getType())) {
+                throw new EncodeException("it is an exception; declare the field as an exception class", null);
+            }
         }
         Json json = value instanceof Enum<?> constant && field.getType().isInterface()
                 ? Json.of(new Constant(constant.getDeclaringClass().getName(), constant.name()))
@@ -179,6 +205,6 @@ final class ExceptionState {
                     .findFirst()
                     .orElseThrow();
         }
-        return codec.decode(value, field.getGenericType());
+        return codec.decodeWithExceptions(value, field.getGenericType());
     }
 }

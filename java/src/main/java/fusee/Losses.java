@@ -65,6 +65,15 @@ final class Losses {
         }
     }
 
+    /** Notes that an exception comes back as its declared superclass, or under Object as a map. */
+    void addException(Object value, Object copy) {
+        if (copy instanceof Throwable) {
+            add(LOSSY_VALUE, changeOf(value, copy) + "; throw it, or store its data in a record");
+        } else {
+            add(LOST_CLASS, changeOf(value, copy) + "; declare an exception class, or store its data in a record");
+        }
+    }
+
     /** Notes that the copy of a sorted collection does not sort. It misleads if its present items behave differently. */
     void addOrder(Object value, Object copy, boolean misleads) {
         if (includesJdk) {

@@ -15,7 +15,10 @@ import tools.jackson.databind.ValueSerializer;
 import tools.jackson.databind.module.SimpleDeserializers;
 import tools.jackson.databind.module.SimpleModule;
 
-/** Stores an exception in the input of a step as the journal records one, under the key {@code $error}. */
+/**
+ * Stores an exception in the input of a step, or in a field of another exception, as the journal records one, under the
+ * key {@code $error}.
+ */
 final class PassedExceptions extends SimpleModule {
     static final String KEY = "$error";
 
@@ -24,6 +27,7 @@ final class PassedExceptions extends SimpleModule {
         addSerializer(Throwable.class, new ValueSerializer<Throwable>() {
             @Override
             public void serialize(Throwable error, JsonGenerator out, SerializationContext context) {
+                ExceptionState.checkNesting(error);
                 out.writeStartObject();
                 out.writeName(KEY);
                 out.writeRawValue(Json.of(failures.get().record(error, true)).text());

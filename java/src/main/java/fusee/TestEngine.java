@@ -169,7 +169,7 @@ public final class TestEngine extends Client implements AutoCloseable {
         Signature.complete(input);
         stubs.put(step, (codec, json) -> {
             try {
-                return codec.encodeUntyped(function.apply(codec.<I>decodeStepInput(json, input)));
+                return codec.encodeUntyped(function.apply(codec.<I>decodeWithExceptions(json, input)));
             } catch (PayloadException | AssertionError e) {
                 misuses.add("the stub of \"" + step + "\" has failed: " + e);
                 throw Step.nonRetryable(e);
@@ -195,7 +195,7 @@ public final class TestEngine extends Client implements AutoCloseable {
     private <I> List<I> inputs(Class<I> type, Predicate<Wire.StepCall> filter) {
         return report(0).calls.stream()
                 .filter(filter)
-                .map(call -> setup.codec().<I>decodeStepInput(call.input, type))
+                .map(call -> setup.codec().<I>decodeWithExceptions(call.input, type))
                 .toList();
     }
 

@@ -226,8 +226,8 @@ class SnapshotsTest {
         Object expected = general.decode(text, type);
         Object copy = withSnapshots.decode(json, type);
         assertEquals(
-                describeAfter(expected, original, general.decodeStepInput(text, type)),
-                describeAfter(copy, original, withSnapshots.decodeStepInput(json, type)),
+                describeAfter(expected, original, general.decodeWithExceptions(text, type)),
+                describeAfter(copy, original, withSnapshots.decodeWithExceptions(json, type)),
                 where);
         for (Object decoded : new Object[] {copy, original}) {
             assertEquals(

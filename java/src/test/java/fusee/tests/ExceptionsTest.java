@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import fusee.ApplicationException;
+import fusee.Engine;
 import fusee.NonRetryable;
 import fusee.Retry;
 import fusee.Step;
@@ -22,6 +23,7 @@ import java.math.BigDecimal;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
@@ -198,5 +200,110 @@ class ExceptionsTest extends Scripts {
                                 ? Arrays.asList(odd.code, odd.baseCode(), odd.arguments, odd.rollback, odd.status)
                                 : e));
         contains(LOG, "the field arguments is null");
+    }
+
+    static final class Many extends RuntimeException {
+        final List<Throwable> errors = new ArrayList<>();
+        final List<Declined> declines = new ArrayList<>();
+        Exception rollback;
+
+        Many(Throwable... errors) {
+            this.errors.addAll(List.of(errors));
+        }
+    }
+
+    @Test
+    void theExceptionsInAFieldKeepTheirClasses() {
+        assertEquals(
+                "[[java.lang.IllegalStateException: a], []]",
+                caught(
+                        new Many(new IllegalStateException("a")),
+                        e -> Arrays.asList(((Many) e).errors, ((Many) e).declines)));
+
+        var cause = new Declined(1);
+        var many = new Many(cause, new IOException("b", new Declined(2)), new Many(new Declined(3)));
+        many.initCause(cause);
+        many.declines.add(new Declined(4));
+        many.rollback = new SQLException("locked", "40001");
+        assertEquals("[1, 2, 3, 4, 40001]", caught(many, e -> {
+            var copy = (Many) e;
+            return List.of(
+                    ((Declined) copy.errors.get(0)).code,
+                    ((Declined) ((IOException) copy.errors.get(1)).getCause()).code,
+                    ((Declined) ((Many) copy.errors.get(2)).errors.getFirst()).code,
+                    copy.declines.getFirst().code,
+                    ((SQLException) copy.rollback).getSQLState());
+        }));
+    }
+
+    @Test
+    void aRunBelowFormatLevel9StillLosesTheExceptionsInAField() {
+        String filter = "\"$0\" \"$@\" | sed -u -E 's/\"format_level\":[0-9]+/\"format_level\":8/'";
+        var many = new Many(new IllegalStateException("a"));
+        many.rollback = new Declined(1);
+        try (Engine older =
+                builder().strict(false).command("sh", "-c", filter, FUSEE).open()) {
+            var run = start(older, ctx -> {
+                try {
+                    return failWith(ctx, many);
+                } catch (Many e) {
+                    return e.errors + " " + e.rollback;
+                }
+            });
+            assertEquals("[java.lang.Throwable: a] null", heldText(run));
+        }
+    }
+
+    @Test
+    void aClientGetsTheExceptionsThatAWorkflowHasCollected() {
+        var run = start(engine, ctx -> {
+            try {
+                return failWith(ctx, new Declined(7), Retry.attempts(2));
+            } catch (RetriesExhaustedException e) {
+                throw new Many(e);
+            }
+        });
+        var collected = assertInstanceOf(
+                RetriesExhaustedException.class, causeOf(run, Many.class).errors.getFirst());
+        assertEquals(7, ((Declined) collected.getCause()).code);
+    }
+
+    @Test
+    void aFieldThatLeadsBackToItsExceptionOrIsTooDeepIsNull() {
+        var many = new Many();
+        many.errors.addAll(List.of(new IllegalStateException(many), many));
+        assertEquals("null", caught(many, e -> ((Many) e).errors));
+        contains(LOG, "leads back to an exception that holds it");
+
+        var deep = new Many();
+        for (int i = 0; i < 20; i++) {
+            deep = new Many(deep);
+        }
+        assertEquals(
+                "9",
+                caught(
+                        deep,
+                        e -> Stream.iterate(
+                                        (Many) e,
+                                        one -> one != null,
+                                        one -> one.errors == null ? null : (Many) one.errors.getFirst())
+                                .count()));
+        contains(LOG, "more than 8 levels of exceptions");
+    }
+
+    static final class Untyped extends RuntimeException {
+        final List<Object> details = List.of(new ArithmeticException("a"));
+    }
+
+    record Outcome(List<Throwable> errors) {}
+
+    @Test
+    void anExceptionThatLosesItsClassIsReported() {
+        assertEquals("true", caught(new Untyped(), e -> e instanceof Untyped));
+        contains(LOG, "a java.lang.ArithmeticException would come back as a java.util.LinkedHashMap");
+        try (Engine strict = builder().open()) {
+            var run = start(strict, ctx -> ctx.step("try", () -> new Outcome(List.of(new IllegalStateException("a")))));
+            contains(heldText(run), "lossy-value", "IllegalStateException would come back as a java.lang.Throwable");
+        }
     }
 }
