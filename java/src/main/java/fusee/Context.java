@@ -301,7 +301,10 @@ public final class Context {
         return fork(withoutResult(code));
     }
 
-    /** Waits for the earliest outcome of some tasks, and returns that task even if it has failed. The others go on. */
+    /**
+     * Waits for the earliest outcome of some tasks, and returns that task even if it has failed. The others go on, and the
+     * code may ignore their failures.
+     */
     public Task<?> first(Task<?>... tasks) {
         return first(List.of(tasks));
     }

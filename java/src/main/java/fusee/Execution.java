@@ -198,6 +198,9 @@ final class Execution {
         boolean succeeds = continues || main.end instanceof Wire.ReturnCommand;
         // A run that fails at its first exception cannot get the others, and hides no failure.
         for (Task<?> task : failed) {
+            if (task.mayFailUnobserved()) {
+                continue;
+            }
             warn(
                     succeeds ? "unawaited-failure" : "cancelled-tasks",
                     "an operation or a task has failed, and the workflow has not called its get(): "
@@ -231,6 +234,7 @@ final class Execution {
         if (task == null) {
             return;
         }
+        turn.isAwaited = event.error != null && task.mayFailUnobserved();
         if (task.signal != null && event.error == null && !event.timedOut) {
             inbox.deliver(task, event);
         } else {

@@ -25,6 +25,12 @@ final class Group<T extends Task<?>> {
     }
 
     T first() {
+        T winner = awaitWinner();
+        tasks.forEach(task -> task.hasLostFirst = !task.equals(winner));
+        return winner;
+    }
+
+    private T awaitWinner() {
         if (tasks.isEmpty()) {
             throw execution.refuse("a race without tasks");
         }
@@ -72,7 +78,7 @@ final class Group<T extends Task<?>> {
         List<T> finished = tasks.stream().filter(Task::hasOutcome).toList();
         T winner;
         try {
-            winner = first();
+            winner = awaitWinner();
         } catch (CancelledException e) {
             stopAll();
             throw withFailedCleanup(e);

@@ -36,6 +36,7 @@ public sealed class Task<T> permits Child {
 
     boolean isPolled; // The code has called isDone.
     boolean hasRaced; // It was one of the tasks of first or race.
+    boolean hasLostFirst; // Its latest call of first has returned another task.
     boolean hasLost; // A race has cancelled it.
     T value;
 
@@ -112,6 +113,11 @@ public sealed class Task<T> permits Child {
 
     boolean hasFailed() {
         return error != null || (unread != null && unread.error != null);
+    }
+
+    /** Reports whether the code may ignore a failure. That of the cleanup after a cancellation always counts. */
+    boolean mayFailUnobserved() {
+        return hasLostFirst && cancelled == null;
     }
 
     boolean hasUnreadSignal() {

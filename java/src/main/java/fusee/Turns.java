@@ -36,6 +36,7 @@ final class Turns {
         final Execution execution;
         final Wire.HostMessage message;
         final Wire.Event event;
+        boolean isAwaited; // The event is a failure that the host must not report after the workflow's end.
         private final int index;
         private Message finish; // That of the attempt whose early turn this is.
         private long watchedMillis;
@@ -157,6 +158,9 @@ final class Turns {
         var answer =
                 new Wire.CommandsMessage().run(execution.number).effect("none").early(turn.finish != null);
         List<Message> commands = execution.endTurn(answer);
+        if (turn.isAwaited) {
+            answer.awaited(true);
+        }
         if (turn.isSlow) {
             answer.slow(true);
         }

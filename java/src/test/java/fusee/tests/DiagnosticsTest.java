@@ -3,11 +3,13 @@ package fusee.tests;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import fusee.CancelledException;
 import fusee.Context;
 import fusee.DiagnosticAction;
 import fusee.Engine;
 import fusee.Run;
 import fusee.Signal;
+import fusee.Task;
 import fusee.TestEngine;
 import fusee.Update;
 import fusee.Workflow;
@@ -284,6 +286,63 @@ class DiagnosticsTest extends Scripts {
         run.signal(POKE, 1);
         run.signal(Signal.of("end"), null);
         assertEquals("won []", heldText(run) + " " + logOf(run));
+    }
+
+    @Test
+    void aLoserOfFirstMayFailBeforeTheWorkflowsEnd() {
+        var hasLost = new CountDownLatch(1);
+        Run<String> run = start(strict, ctx -> {
+            var loser = failsAfter(ctx, hasLost);
+            ctx.first(loser, ctx.fork(() -> "won"));
+            hasLost.countDown();
+            ctx.await(loser::isDone);
+            return "done";
+        });
+        assertEquals("done []", heldText(run) + " " + logOf(run));
+    }
+
+    @Test
+    void onlyALoserOfFirstMayFailAfterTheWorkflowsEnd() {
+        for (boolean loses : List.of(true, false)) {
+            var hasEnded = new CountDownLatch(1);
+            Run<String> run = start(strict, ctx -> {
+                var late = failsAfter(ctx, hasEnded);
+                var quick = ctx.startVoidStep("quick", () -> {});
+                ctx.first(loses ? List.of(late, quick) : List.of(quick));
+                hasEnded.countDown();
+                return "done";
+            });
+            contains(heldText(run), loses ? "done" : "has failed after the workflow's end");
+        }
+    }
+
+    @Test
+    void theIgnoredFailureOfAWinnerOrOfALosersCleanupHoldsItsRun() {
+        Run<String> winner = start(
+                strict,
+                ctx -> ctx.first(ctx.fork(() -> Integer.parseInt("none"))).isDone());
+        contains(heldText(winner), "unawaited-failure");
+        Run<String> cleanup = start(strict, ctx -> {
+            var loser = ctx.fork(() -> {
+                try {
+                    return sleep(ctx);
+                } catch (CancelledException e) {
+                    throw new Declined(1);
+                }
+            });
+            ctx.first(loser, ctx.fork(() -> "won"));
+            loser.cancel();
+            ctx.await(loser::isDone);
+            return "done";
+        });
+        contains(heldText(cleanup), "unawaited-failure");
+    }
+
+    private static Task<Void> failsAfter(Context ctx, CountDownLatch latch) {
+        return ctx.startVoidStep("late", () -> {
+            latch.await();
+            throw new Declined(1);
+        });
     }
 
     @Test
