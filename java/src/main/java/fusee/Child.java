@@ -6,7 +6,8 @@ import java.util.function.Function;
 
 /**
  * A run that workflow code has started. Its {@link #get} throws a {@link WorkflowException} if the run has no result, and
- * a {@link StartException} if the engine has refused the start.
+ * a {@link StartException} if the engine has refused the start. Waiting for a child that the code has cancelled throws
+ * a {@link CancelledException}, which is no {@link FuseeException}.
  *
  * <pre>{@code
  * Child<String> child = ctx.startChild(CHECKOUT, ctx.info().id() + "-checkout", order);
