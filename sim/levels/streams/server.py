@@ -30,7 +30,7 @@ class Seed(server.Seed):
 
     def __init__(self, seed: int, options: Options) -> None:
         workload = self.workload = streams.StreamWorkload(
-            seed, options.without, streams_group.LIFE_S, 4
+            seed, options.without, streams_group.LIFE_S
         )
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, workload.keys, workload.first_level)

@@ -68,8 +68,6 @@ class ReplyChecker:
         is_about_gone = request.reply.error in _GONE or request.kind == "start"
         if is_about_gone and self._system.may_be_deleted(request.workflow_id, request.last_index):
             return
-        if self._may_have_lost_successor(request):
-            return
         allowed: list[Result] = []
         for index in range(request.first_index, request.last_index + 1):
             for reply in self._replies_at(request, index):
@@ -93,12 +91,6 @@ class ReplyChecker:
             any(run and _may_be_suspended(run, index) for run, index in runs),
             f"{request} timed out, although there was no fault and its run could take turns",
         )
-
-    def _may_have_lost_successor(self, request: Request) -> bool:
-        runs = self._system.by_id[request.workflow_id]
-        named = runs[request.ordinal - 1 : request.ordinal] if request.ordinal else []
-        chain = (run for one in named for run in chain_of(one))
-        return any(self._system.may_forget_reset(run, request.last_index) for run in chain)
 
     def _replies_at(self, request: Request, index: int) -> Iterator[Result]:
         run = self._addressed(request, index)

@@ -61,6 +61,7 @@ def play(play: RoleHarness) -> None:
                     await play.turn()
             told: list[tuple[InterruptedStep, ...]] = []
             old.on_asked(new.slot, GRACE_S, told.append)
+            play.expect(bool(run.inbox), False, f"{name}: an outcome that is not recorded")
             await group.settle()
             worker.may_end.set()
             while not told:

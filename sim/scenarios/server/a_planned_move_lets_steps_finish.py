@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 from sim.harness.server import ServerHarness
 
 
@@ -18,4 +20,5 @@ def play(play: ServerHarness) -> None:
         play.expect(0 in second.shards, "the shard has not moved")
         play.expect_calls(2)
 
-    play.run(story())
+    with patch("fusee.worker.stragglers.STRAGGLERS_MAX", 0):  # Only the grace period is left.
+        play.run(story())

@@ -204,6 +204,9 @@ async def the_same_engine_leads_again(
     jobs.calls[0].give("first")
     await jobs.ended(one)
     jobs.elect(one)
+    while not one.member.roles.takes_calls:  # noqa: ASYNC110 - the role comes in an iteration
+        await asyncio.sleep(0)
+    jobs.expect(bool(one.member.forwarder.queued), False, "its own outcome waits to be sent")
     await jobs.group.settle()
     jobs.expect(one.engine.runtime.runner.running, [], "functions that run")
     await jobs.expect_result(one, "first")
