@@ -180,7 +180,7 @@ def test_a_worker_and_a_command_refuse_a_server_that_is_not_finalized(tmp_path):
             wait_until(lambda: len(list(directory.glob("*.sock"))) == 2, process=server)
             with pytest.raises(EngineError, match=r"is at format level 5, .* install this release"):
                 asyncio.run(connect())
-            start = ["runs", "start", "checkout", "--id", "a", "--dir", directory]
+            start = ["runs", "start", "checkout", "a", "--dir", str(directory)]
             assert "the engine is at format level 5" in CliRunner().invoke(cli, start).stderr
         finally:
             server.kill()
