@@ -24,7 +24,7 @@ class PageWorker:
         self._socket.connect(str(path))
         self._file = self._socket.makefile("rb")
         self._inbox, self._number, self._ticket, self.leases = [], 0, 0, {}
-        self._write(HELLO, ["worker", 1, os.urandom(16), "page", "1", 4, True, [["doubled", "1"]]])
+        self._write(HELLO, ["worker", 1, os.urandom(16), "page", "1", 9, True, [["doubled", "1"]]])
         tag, _, _, _, self._shard_count, _, self._now_us, _, self._stamp, *_ = self._read()
         assert tag == "worker_welcome"
         self.heartbeat()
