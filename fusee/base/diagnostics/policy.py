@@ -76,10 +76,7 @@ def stop_text(finding: Finding) -> str:
 def hold_text(finding: Finding) -> str:
     """Return the text of the hold for a diagnostic that is an error."""
     if finding.code == "lossy-value" and is_host():  # `--accept` does not reach the SDK's codec.
-        return (
-            f"{finding.message}\n  The diagnostic {finding.code} is an error. To accept it, give it"
-            ' the action "warn" in the setting `diagnostics`'
-        )
+        return stop_text(finding)
     return (
         f"{finding.message}\n  The diagnostic {finding.code} is an error. To let this run go on"
         f" nevertheless, use `fusee runs retry ID --accept {finding.code}`. To accept it for all"
