@@ -21,7 +21,7 @@ SILENT = tuple(PeerReport(slot, is_connected=True, heard_ms=9_000) for slot in r
 @pytest.fixture
 def group():
     """Each replica answers a request with its slot, as the count."""
-    with staged() as staging:
+    with staged(silence_ms=2_000) as staging:
         staging.on_question = lambda slot, _: RunsAnswer(encode_message(CountReply(RunCount(slot))))
         yield staging
 

@@ -156,7 +156,7 @@ def test_a_command_waits_five_seconds_or_by_its_option(command, delay_s):
 
 
 def test_a_request_about_runs_does_not_wait_for_a_dead_seed():
-    with staged() as group:
+    with staged(silence_ms=2_000) as group:
         group.on_question = lambda slot, question: RequestRefusal("failed", f"r{slot}")
         delay(group, 0, HANG_S, times=1)
         target = GroupTarget(tuple(group.addresses[:2]), None, reply_s=2 * HANG_S)

@@ -51,7 +51,6 @@ def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **chang
         commit_op=op,
         readable_level=OLDEST_LEVEL,
         format_level=OLDEST_LEVEL,
-        silence_ms=2_000,
         peers=tuple(PeerReport(other, is_connected=True, heard_ms=4, **acked) for other in others),
     )
     return msgspec.structs.replace(sound, **changes)
