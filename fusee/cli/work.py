@@ -172,6 +172,7 @@ def work(
             on_ready=on_ready,
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
+            settings=config,
         )
         end = ends.get()
         worker.close_thread(drain_s)
@@ -244,15 +245,7 @@ def _steps_of(modules: tuple[str, ...], pools: tuple[str, ...]) -> list[StepSpec
                 f"no function in {', '.join(modules)} has @step(pool={pool!r}); name the module"
                 f" that defines or imports the steps (pools there: {', '.join(known) or 'none'})"
             )
-    steps = [spec for spec in found.values() if spec.pool in pools]
-    for spec in steps:
-        if spec.in_process:
-            raise click.UsageError(
-                f"step {spec.name!r} has process=True, and `fusee work` starts no step processes;"
-                " serve its pool with `fusee run --pool`, or drop that option and run more step"
-                " workers"
-            )
-    return steps
+    return [spec for spec in found.values() if spec.pool in pools]
 
 
 def _remove_ready_file(path: Path) -> None:

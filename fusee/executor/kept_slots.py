@@ -2,6 +2,7 @@
 
 A thread cannot be killed, so after a timeout or a termination it may work on. The next run of its
 queue must not work beside it. Most functions stop at once, so the checks begin early and slow down.
+A function that keeps its thread after its timeout is also reported, with or without a queue.
 """
 
 from collections.abc import Callable
@@ -14,6 +15,7 @@ lazy from fusee.executor.attempt import Attempt
 LOGGER = logger("fusee")
 FIRST_CHECK_S, CHECK_S_MAX = 0.001, 0.25
 WARN_AFTER_S = 10.0
+PROCESS_ADVICE = "; a thread cannot be killed, but a sync step with process=True can"
 
 
 class _Kept(NamedTuple):
@@ -36,16 +38,39 @@ class KeptSlots:
         self._reported: set[str] = set()
         self._pause_s = FIRST_CHECK_S
         self._timer: asyncio.TimerHandle | None = None
+        self._threads: dict[Attempt, asyncio.TimerHandle] = {}
+        """The attempts that have timed out in threads, and are not reported yet."""
+
+    def watch_thread(self, attempt: Attempt) -> None:
+        """Report a function that has timed out in a thread, unless `forget_thread` follows soon."""
+        if attempt not in self._threads:
+            self._threads[attempt] = self._loop.call_later(WARN_AFTER_S, self._report, attempt)
+
+    def forget_thread(self, attempt: Attempt) -> None:
+        """Note that the function of an attempt has left its thread."""
+        if (timer := self._threads.pop(attempt, None)) is not None:
+            timer.cancel()
+
+    def _report(self, attempt: Attempt) -> None:
+        del self._threads[attempt]
+        advice = "" if attempt.spec.is_transactional else PROCESS_ADVICE
+        text = "step '%s' (%s) still runs %.0f s after its timeout, and keeps its slot%s"
+        LOGGER.diagnose("hung-step", text, attempt.name, attempt.key, WARN_AFTER_S, advice)
 
     def keep(self, run_key: str, queue: str, free: Callable[[], None]) -> None:
         """Call `free` once no function of a run is left."""
         self._kept[run_key] = _Kept(queue, self._loop.time(), free)
         if self._timer is None or self._pause_s > FIRST_CHECK_S:
-            self.close()
+            self._cancel_check()
             self._check_after(FIRST_CHECK_S)
 
     def close(self) -> None:
-        """Cancel the next check."""
+        """Cancel the next check, and the reports."""
+        self._cancel_check()
+        while self._threads:
+            self._threads.popitem()[1].cancel()
+
+    def _cancel_check(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -1,8 +1,9 @@
 """A bounded pool of step processes, for steps with `process=True` (ST-11, ST-12).
 
 A worker is a new interpreter, never a fork: it inherits no thread, lock, socket or file of the
-engine. Workers start when they are first needed and are then reused. Each call is driven by a
-thread that blocks on the worker's pipes, so the pool needs nothing from the event loop but timers.
+engine. Workers are reused. They start when a local step first needs them, or ahead of the steps
+of a pool (RP-30). Each call is driven by a thread that blocks on the worker's pipes, so the pool
+needs nothing from the event loop but timers.
 `fusee.executor.worker` is the program that the workers run.
 """
 
@@ -13,7 +14,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
@@ -56,6 +57,8 @@ KILL_AFTER_S = 2.0
 """How long a function that timed out or was cancelled has to return before its worker is killed."""
 REAP_S = 1.0
 """How long to wait for a killed worker to disappear."""
+RESTART_S_MIN, RESTART_S_MAX = 0.5, 30.0
+"""The pause after a worker could not be prepared. It doubles while that keeps failing."""
 _PROGRAM = (
     "import sys; fds = map(int, sys.argv[1:4]); sys.path[:] = sys.argv[4:];"
     " from fusee.executor.worker import serve; serve(*fds)"
@@ -122,6 +125,11 @@ class ProcessSettings(Protocol):
     """The fields of `EngineConfig` that apply to every step process of an engine."""
 
     @property
+    def step_processes(self) -> int | None:
+        """How many workers there may be."""
+        ...
+
+    @property
     def step_process_calls(self) -> int | None:
         """After how many calls a worker is replaced."""
         ...
@@ -148,13 +156,25 @@ class Worker:
         """False once the process was killed or found dead: it must not get another request."""
         self.lacks_framework = False
         """True if it replaces a worker in which a framework could not be set up."""
+        self.preloaded = 0
+        """How many of its pool's `preload` functions it has imported."""
 
-    def request(self, message: Load | WorkerCall, attempt: ProcessStep) -> WorkerReply:
+    @property
+    def has_exited(self) -> bool:
+        """Whether the process has ended. This does not release its ID, which `kill` still uses."""
+        try:
+            flags = os.WEXITED | os.WNOHANG | os.WNOWAIT
+            return os.waitid(os.P_PID, self._process.pid, flags) is not None
+        except ChildProcessError:
+            return True
+
+    def request(self, message: Load | WorkerCall, attempt: ProcessStep | None) -> WorkerReply:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
         try:
             step_worker.send(self._requests, message)
             reply: WorkerReply | WorkerHeartbeat | WorkerItem = pickle.load(self._replies)
             while not isinstance(reply, WorkerReply):
+                assert attempt is not None, "only a call sends heartbeats and items"
                 if isinstance(reply, WorkerHeartbeat):
                     attempt.take_heartbeat(reply.details)
                 else:
@@ -239,63 +259,112 @@ def _spawn() -> tuple[subprocess.Popen[bytes], int, int, int]:
     return process, requests_fd, replies_fd, stops_fd
 
 
-class _Job[S: ProcessStep]:
-    """One attempt in the pool."""
+class _Use:
+    """Occupies one worker: to prepare it, or for an attempt."""
 
-    def __init__(self, attempt: S, on_start: Callable[[], None] | None, on_done: OnResult) -> None:
-        self.attempt = attempt
-        self.on_start = on_start
-        self.on_done = on_done
-        self.worker: Worker | None = None
-        self.is_called = False
-        self.kill_timer: asyncio.TimerHandle | None = None
+    def __init__(self, worker: Worker | None) -> None:
+        self.worker = worker
         self.was_killed = False
 
 
-class ProcessPool[S: ProcessStep]:
-    """Runs attempts in step processes. Use it on the application's loop."""
+class _Job(_Use):
+    """One attempt in the pool."""
+
+    def __init__(
+        self,
+        worker: Worker | None,
+        attempt: ProcessStep,
+        may_call: Callable[[], bool],
+        on_start: Callable[[], None] | None,
+        on_done: OnResult,
+    ) -> None:
+        super().__init__(worker)
+        self.attempt = attempt
+        self.may_call = may_call
+        self.on_start = on_start
+        self.on_done = on_done
+        self.is_called = False
+        self.kill_timer: asyncio.TimerHandle | None = None
+
+
+class ProcessPool:
+    """Runs attempts in step processes. An engine has one, for its own steps and those it serves."""
 
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
         workers_max: int | None,
-        may_call: Callable[[S], bool],
         interceptors: InterceptorChain | None,
         settings: ProcessSettings,
     ) -> None:
-        """`workers_max` of None is one worker for each CPU that this process may use.
-
-        `may_call` is asked in a thread, immediately before a function is called (E-2).
-        """
+        """Use it on `loop`. `workers_max` of None is one worker for each usable CPU."""
         # Classes of the main module come back from a worker under this name.
         sys.modules.setdefault(MAIN_ALIAS, sys.modules["__main__"])
         self._loop = loop
         self._workers_max = workers_max or usable_cpus()
-        self._may_call = may_call
         self._interceptors = interceptors
         self._calls_max = settings.step_process_calls or inf
         self._setup = settings.step_process_setup
         self._threads = StepThreads(self._workers_max, wake_loop(loop))
-        self._jobs: dict[S, _Job[S]] = {}
+        self._jobs: dict[ProcessStep, _Job] = {}
         self.reserved = 0
         """How many workers have been promised to attempts that are not submitted yet."""
+        self.on_room: list[Callable[[], None]] = []
+        """Each is called when a worker has become free or ready, or another may be started."""
         self._idle: list[Worker] = []
+        self._preparing: set[_Use] = set()
+        self._preloads: list[Callable[..., Any]] = []
+        self._restart_s = RESTART_S_MIN
+        self._restart_timer: asyncio.TimerHandle | None = None
         self._generation = fork.generation
         self._is_closed = False
 
     @property
     def has_room(self) -> bool:
         """Whether another attempt may be submitted."""
-        return len(self._jobs) + self.reserved < self._workers_max
+        return self._room > 0
 
-    def submit(self, attempt: S, on_done: OnResult, on_start: Callable[[], None] | None) -> None:
-        """Run an attempt. `on_start` is called once a worker has loaded the function."""
+    @property
+    def _room(self) -> int:
+        return self._workers_max - len(self._jobs) - self.reserved - len(self._preparing)
+
+    def preload(self, functions: Iterable[Callable[..., Any]]) -> None:
+        """Count a worker as ready only once it has imported these step functions."""
+        self._preloads.extend(functions)
+
+    def prepare(self, count: int) -> int:
+        """Begin to make `count` workers ready, within the bound. Return how many are ready now."""
+        if self._is_closed:
+            return 0
+        for worker in [worker for worker in self._idle if worker.has_exited]:
+            self._idle.remove(worker)
+            worker.close()
+        self._idle.sort(key=lambda worker: worker.preloaded)  # `submit` takes the last one.
+        ready = sum(worker.preloaded == len(self._preloads) for worker in self._idle)
+        while self._restart_timer is None and ready < min(count - len(self._preparing), self._room):
+            use = _Use(self._idle.pop(0) if len(self._idle) > ready else None)
+            self._preparing.add(use)
+            work = partial(self._prepare, use, list(self._preloads))
+            self._threads.submit(work, Context(), partial(self._prepared, use))
+        return min(ready, self._room)
+
+    def submit(
+        self,
+        attempt: ProcessStep,
+        on_done: OnResult,
+        on_start: Callable[[], None] | None = None,
+        may_call: Callable[[], bool] = lambda: True,
+    ) -> None:
+        """Run an attempt. `on_start` is called once a worker has loaded the function.
+
+        `may_call` is asked in a thread, immediately before the function is called (E-2).
+        """
         assert self.has_room, "the caller bounds it"
-        job = self._jobs[attempt] = _Job(attempt, on_start, on_done)
-        job.worker = self._idle.pop() if self._idle else None
+        worker = self._idle.pop() if self._idle else None
+        job = self._jobs[attempt] = _Job(worker, attempt, may_call, on_start, on_done)
         self._threads.submit(partial(self._load, job), Context(), partial(self._loaded, job))
 
-    def stop(self, attempt: S, *, kills: bool) -> None:
+    def stop(self, attempt: ProcessStep, *, kills: bool) -> None:
         """Pass a request to stop on to a worker. With `kills`, kill it if it does not comply."""
         job = self._jobs.get(attempt)
         if job is None:
@@ -305,7 +374,7 @@ class ProcessPool[S: ProcessStep]:
         if kills and job.kill_timer is None:
             job.kill_timer = self._loop.call_later(KILL_AFTER_S, self._kill, job)
 
-    def announce_closing(self, attempt: S) -> None:
+    def announce_closing(self, attempt: ProcessStep) -> None:
         """Tell the worker of an attempt that the engine is closing, if the function is called."""
         job = self._jobs.get(attempt)
         if job is not None and job.is_called and job.worker is not None:
@@ -317,7 +386,9 @@ class ProcessPool[S: ProcessStep]:
             return  # The workers of a forked child's parent are not its own.
         self._is_closed = True
         self._threads.close()
-        workers = list(self._idle)
+        if self._restart_timer is not None:
+            self._restart_timer.cancel()
+        workers = self._idle + [use.worker for use in self._preparing if use.worker is not None]
         for job in self._jobs.values():
             if job.kill_timer is not None:
                 job.kill_timer.cancel()
@@ -330,12 +401,35 @@ class ProcessPool[S: ProcessStep]:
         self._idle.clear()
         self._jobs.clear()
 
-    def _kill(self, job: _Job[S]) -> None:
+    def _prepared(self, use: _Use, _: object, error: BaseException | None) -> None:
+        self._preparing.remove(use)
+        if error is None:
+            assert use.worker is not None, "it has replied"
+            self._idle.append(use.worker)
+            self._restart_s = RESTART_S_MIN
+        elif use.worker is not None:
+            use.worker.close()
+        if error is not None and self._restart_timer is None:
+            text = "a step process for a pool has failed to start; the next starts in %g s"
+            LOGGER.error(text, self._restart_s, exc_info=error)
+            self._restart_timer = self._loop.call_later(self._restart_s, self._allow_restart)
+            self._restart_s = min(2 * self._restart_s, RESTART_S_MAX)
+        self._announce_room()
+
+    def _allow_restart(self) -> None:
+        self._restart_timer = None
+        self._announce_room()
+
+    def _announce_room(self) -> None:
+        for on_room in self.on_room:
+            on_room()
+
+    def _kill(self, job: _Job) -> None:
         job.was_killed = True
         if job.worker is not None:
             job.worker.kill()
 
-    def _loaded(self, job: _Job[S], reply: WorkerReply | None, error: BaseException | None) -> None:
+    def _loaded(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
         if reply is None or reply.failure or job.attempt.is_stop_requested:
             self._ended(job, reply, error)
             return
@@ -348,7 +442,7 @@ class ProcessPool[S: ProcessStep]:
             job.on_start()
         self._threads.submit(partial(self._call, job), Context(), partial(self._ended, job))
 
-    def _ended(self, job: _Job[S], reply: WorkerReply | None, error: BaseException | None) -> None:
+    def _ended(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
         attempt, worker = job.attempt, job.worker
         del self._jobs[attempt]
         if job.kill_timer is not None:
@@ -367,23 +461,37 @@ class ProcessPool[S: ProcessStep]:
             value, error = _read(reply, attempt.name)
         attempt.saw_stop |= was_refused  # The function may not know that an item was dropped.
         job.on_done(value, error)
+        self._announce_room()
 
     # ------------------------------------------------------------ in the threads
 
-    def _load(self, job: _Job[S]) -> WorkerReply:
-        function = job.attempt.spec.fn
-        if self._interceptors is not None:
-            function = self._interceptors.around_process_step(function)
-        load = job.attempt.apply(partial(_load_request, function))
+    def _prepare(self, use: _Use, functions: list[Callable[..., Any]]) -> None:
+        worker = use.worker or self._new_worker(use)
+        for function in functions[worker.preloaded :]:
+            with suppress(EncodeError):  # Each attempt reports that, and an import that fails.
+                worker.request(_load_request(self._intercepted(function)), None)
+        worker.preloaded = len(functions)
+
+    def _intercepted(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        chain = self._interceptors
+        return function if chain is None else chain.around_process_step(function)
+
+    def _load(self, job: _Job) -> WorkerReply:
+        load = job.attempt.apply(partial(_load_request, self._intercepted(job.attempt.spec.fn)))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
                 return self._request(job, load)
+        self._new_worker(job)
+        return self._request(job, load)
+
+    def _new_worker(self, job: _Use) -> Worker:
         self._start_worker(job)
         self._set_up_frameworks(job)
         self._set_up_application(job)
-        return self._request(job, load)
+        assert job.worker is not None, "it was started for this job"
+        return job.worker
 
-    def _start_worker(self, job: _Job[S]) -> Worker:
+    def _start_worker(self, job: _Use) -> Worker:
         if job.worker is not None:
             job.worker.close()
         worker = job.worker = Worker()
@@ -391,7 +499,7 @@ class ProcessPool[S: ProcessStep]:
             worker.close()
         return worker
 
-    def _set_up_frameworks(self, job: _Job[S]) -> None:
+    def _set_up_frameworks(self, job: _Use) -> None:
         """If a framework fails, take a clean worker, because the step may not need it (ST-15)."""
         for name, prepare in FRAMEWORKS.items():
             try:
@@ -404,7 +512,7 @@ class ProcessPool[S: ProcessStep]:
                 self._start_worker(job).lacks_framework = True
                 return
 
-    def _set_up_application(self, job: _Job[S]) -> None:
+    def _set_up_application(self, job: _Use) -> None:
         if (setup := self._setup) is None:
             return
         try:
@@ -416,24 +524,24 @@ class ProcessPool[S: ProcessStep]:
             add_note(error, f"raised by step_process_setup={setup!r} in a new step process")
             raise
 
-    def _set_up(self, job: _Job[S], load: Load) -> None:
+    def _set_up(self, job: _Use, load: Load) -> None:
         if failure := self._request(job, load).failure:
             raise decode_failure(failure)
 
-    def _request(self, job: _Job[S], message: Load | WorkerCall) -> WorkerReply:
+    def _request(self, job: _Use, message: Load | WorkerCall) -> WorkerReply:
         """Send a request, and end the worker if it must not take another attempt (ST-16)."""
         worker = job.worker
         assert worker is not None, "the job has taken or started one"
-        reply = worker.request(message, job.attempt)
+        reply = worker.request(message, job.attempt if isinstance(job, _Job) else None)
         is_used_up = isinstance(message, WorkerCall) and worker.calls >= self._calls_max
         if is_used_up or (reply.failure and worker.lacks_framework):
             worker.close()  # In this thread, because a large process takes a while to end.
         return reply
 
-    def _call(self, job: _Job[S]) -> WorkerReply:
+    def _call(self, job: _Job) -> WorkerReply:
         attempt, worker = job.attempt, job.worker
         assert worker is not None, "it has loaded the function"
-        if not self._may_call(attempt):
+        if not job.may_call():
             raise MayNotAct
         fields = attempt.key, attempt.attempt, attempt.deadline, attempt.workflow
         return self._request(job, WorkerCall(worker.calls, *fields, *attempt.process_fields()))

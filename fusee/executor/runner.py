@@ -119,7 +119,7 @@ class StepRunner:
         """By whether their steps are async. Made with the first database of each kind."""
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
-        self._processes: ProcessPool[Attempt] | None = None
+        self._processes: ProcessPool | None = None
         """Made for the first step that needs it."""
         self._processes_max, self._process_settings = process_steps, process_settings
         self._remote: RemoteAttempts | None = None
@@ -534,7 +534,7 @@ class StepRunner:
         if queue is self._waiting_async:
             self._async_running += change
         elif queue is self._waiting_process:
-            self._open_processes().reserved += change
+            self.open_processes().reserved += change
         else:
             self._threads_reserved += change
             self._in_threads.add(attempt)
@@ -710,21 +710,25 @@ class StepRunner:
             on_start,
         )
 
-    def _open_processes(self) -> ProcessPool[Attempt]:
+    def open_processes(self) -> ProcessPool:
+        """Return the step processes, which the pools that this engine serves use too."""
         if self._processes is None:
             self._processes = ProcessPool(
-                self._loop,
-                self._processes_max,
-                self._may_call,
-                self._interceptors,
-                self._process_settings,
+                self._loop, self._processes_max, self._interceptors, self._process_settings
             )
+            self._processes.on_room.append(self._on_process_room)
         return self._processes
+
+    def _on_process_room(self) -> None:
+        if self._waiting_process:
+            self._start_soon()
 
     def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         # The worker gets no context variables, but this call also starts the attempt's span.
         attempt.task.call.variables.copy().run(self._prepare_context, attempt)
-        self._open_processes().submit(attempt, functools.partial(self._done, attempt), on_start)
+        on_done = functools.partial(self._done, attempt)
+        may_call = functools.partial(self._may_call, attempt)
+        self.open_processes().submit(attempt, on_done, on_start, may_call)
 
     def _may_call(self, attempt: Attempt) -> bool:
         """Whether a sync function may be called now; asked in its thread."""
@@ -757,6 +761,8 @@ class StepRunner:
 
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._in_threads.discard(attempt)
+        if attempt.is_stop_requested:
+            self._kept_slots.forget_thread(attempt)
         if self._admission is not None:
             self._admission.ended(attempt.spec.name, others_wait=bool(self._waiting_sync))
         if error is None and type(value) not in _JSON_CLASSES and inspect.isawaitable(value):
@@ -881,6 +887,8 @@ class StepRunner:
         attempt.task.is_partial = True
         if not attempt.is_lost or not is_cancelled:  # An abandoned step outlives its run.
             self._request_stop(attempt, "timeout", kills=True)
+        if attempt in self._in_threads:
+            self._kept_slots.watch_thread(attempt)
         if not attempt.is_lost:
             self.has_overruns = True
             self._reporter.timed_out(attempt, error)

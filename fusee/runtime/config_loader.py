@@ -119,7 +119,7 @@ def _check_entry(entry: _Entry) -> None:
 
 def load_process_config(overrides: Mapping[str, Any] | None = None) -> EngineConfig:
     """Return the few settings of a process that has no engine, and so reads no file."""
-    keys = "strict", "diagnostics"
+    keys = "strict", "diagnostics", "step_processes", "step_process_calls", "step_process_setup"
     variables = {SETTINGS[key].variable: os.environ.get(SETTINGS[key].variable, "") for key in keys}
     given = {key: value for key, value in (overrides or {}).items() if key in keys}
     return load_config(os.devnull, variables, overrides=given).config

@@ -27,7 +27,9 @@ class ServedPools:
             cipher,
             chain if chain is not None and chain.of_steps else None,
             parts.runner.measure_lag,
-            process_settings=None if parts.config.step_processes == 0 else parts.config,
+            open_processes=None
+            if parts.config.step_processes == 0
+            else parts.runner.open_processes,
             has_broker=lambda: controller.local.broker is not None,
             is_drained=None if backend.status() is None else backend.is_drained,
             is_unchecked=lambda: check is not None and bool(rank_of(check.verdict)),

@@ -8,45 +8,25 @@ from contextvars import Context
 from functools import partial
 from typing import Any
 
-from fusee.api.run_options import encode_headers
-from fusee.api.step_documents import GIVEN_BACK, payload_in
+from fusee.api.step_documents import GIVEN_BACK
 from fusee.base.exits import ends_process
 from fusee.executor.lag_admission import LagAdmission, MeasureLag
-from fusee.executor.process_pool import ProcessPool, ProcessSettings
 from fusee.io.host.wakeup import wake_loop
 from fusee.sdk.step import StepSpec
 from fusee.step_worker.calling import (
     await_function,
     call_function,
-    decode_arguments,
     enter,
     outcome_with,
 )
-from fusee.step_worker.job import Job, raised
+from fusee.step_worker.job import raised
+from fusee.step_worker.process_steps import ProcessSteps
 from fusee.step_worker.shared_loop import SharedLoop, ThreadCall
 from fusee.telemetry import has_provider
 lazy from fusee.io.host.environment import Environment
 lazy from fusee.sdk.interceptors import InterceptorChain
 lazy from fusee.step_worker.serving import RunForeign
-
-
-class WorkerJob(Job):
-    """An attempt that a `StepWorker` has taken. It is also a `ProcessStep`."""
-
-    spec: StepSpec
-    """Set before a step process gets it."""
-    is_over = False
-    """Whether the broker has said that no run wants its outcome."""
-
-    def apply(self, function: Callable[..., Any]) -> Any:
-        """See `ProcessStep.apply`."""
-        args, kwargs = decode_arguments(self, self.spec)
-        return function(*args, **kwargs)
-
-    def process_fields(self) -> tuple[bytes, float | None, str, bytes]:
-        """See `ProcessStep.process_fields`."""
-        call = self.call
-        return payload_in(call.details), call.heartbeat, call.step, encode_headers(call.headers)
+lazy from fusee.step_worker.worker_job import WorkerJob
 
 
 class Interrupted(Exception):
@@ -65,20 +45,19 @@ class Functions:
         own_loop: bool,
         interceptors: InterceptorChain | None,
         measure_lag: MeasureLag | None = None,
-        process_settings: ProcessSettings | None = None,
+        processes: ProcessSteps | None = None,
     ) -> None:
         """With `own_loop`, async functions share a further loop, and so cannot block `loop`."""
-        self._slots = slots
         self._loop = loop
         self._interceptors = interceptors
-        self._process_settings = process_settings
+        self.processes = processes
+        """Without them, steps with `process=True` run in threads."""
         self.on_room: Callable[[], None] = lambda: None
         """Called when `is_delaying` has ended."""
         self.on_abandoned: Callable[[list[ThreadCall]], None] = lambda _: None
         """Gets the calls that a stopped function has left in threads, on the shared loop."""
         self._is_traced = has_provider()
         self._threads = environment.make_threads(slots, wake_loop(loop))
-        self._processes: ProcessPool[WorkerJob] | None = None
         self._in_threads: set[WorkerJob] = set()
         self._delayed: deque[tuple[WorkerJob, asyncio.Future[None]]] = deque()
         """The sync steps that wait until the node's thread is on time (ST-10)."""
@@ -102,15 +81,13 @@ class Functions:
             return step(job)
         if step.is_async:
             return self._run_async(job, step, None)
-        if step.in_process and self._process_settings is not None:
-            return self._run_in_process(job, step, self._process_settings)
+        if step.in_process and self.processes is not None:
+            return self.processes.run(job, step)
         return self._run_in_thread(job, step)
 
     def close(self) -> None:
-        """End the idle threads and the step processes. A function in a thread goes on."""
+        """End the idle threads. A function in a thread goes on."""
         self._threads.close()
-        if self._processes is not None:
-            self._processes.close()
         if self.shared is not None:
             self.shared.stop()
 
@@ -183,24 +160,3 @@ class Functions:
                 admitted.set_result(None)
             if not delayed:
                 self.on_room()
-
-    # ------------------------------------------------------------ step processes
-
-    async def _run_in_process(
-        self, job: WorkerJob, spec: StepSpec, settings: ProcessSettings
-    ) -> bytes:
-        if self._processes is None:
-            self._processes = ProcessPool(
-                self._loop, self._slots, bool, self._interceptors, settings
-            )
-        processes, job.spec = self._processes, spec
-        job.interrupt = partial(processes.stop, job, kills=True)
-        job.on_closing = partial(processes.announce_closing, job)
-        ended: asyncio.Future[tuple[Any, BaseException | None]] = self._loop.create_future()
-
-        def on_done(value: Any, error: BaseException | None) -> None:
-            if not ended.done():
-                ended.set_result((value, error))
-
-        processes.submit(job, on_done, None)
-        return outcome_with(job, spec, *await ended)

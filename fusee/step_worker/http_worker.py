@@ -20,13 +20,16 @@ from fusee.io.host.environment import Environment
 from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.sdk.step import StepSpec
 from fusee.step_worker.api import PAUSE_S_MIN, StepApi
-from fusee.step_worker.functions import Functions, WorkerJob
+from fusee.step_worker.functions import Functions
 from fusee.step_worker.hung import HungFunctions, Watched
+from fusee.step_worker.process_steps import ProcessSteps
 from fusee.step_worker.worker import LOGGER, StepWorker
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
+lazy from fusee.executor.process_pool import ProcessPool, ProcessSettings
 lazy from fusee.record.encryption.cipher import Cipher
 lazy from fusee.sdk.interceptors import InterceptorChain
 lazy from fusee.step_worker.serving import RunForeign
+lazy from fusee.step_worker.worker_job import WorkerJob
 
 DECLINED_S = 10.0
 DRAIN_S = 10.0
@@ -57,11 +60,21 @@ class HttpWorker(StepWorker):
         on_ready: Callable[[], None] = lambda: None,
         on_hung: Callable[[], None] = lambda: None,
         kill_after_s: float | None = None,
+        settings: ProcessSettings | None = None,
     ) -> None:
         install_value_diagnostics()
-        own_loop = any(isinstance(step, StepSpec) for step in steps.values())
+        specs = [step for step in steps.values() if isinstance(step, StepSpec)]
+        self._pool = processes = None
+        if settings is not None and (apart := [spec for spec in specs if spec.in_process]):
+            self._pool = ProcessPool(loop, settings.step_processes, interceptors, settings)
+            processes = ProcessSteps(self._pool, apart, slots)
         functions = Functions(
-            slots, loop, Environment(), own_loop=own_loop, interceptors=interceptors
+            slots,
+            loop,
+            Environment(),
+            own_loop=bool(specs),
+            interceptors=interceptors,
+            processes=processes,
         )
         functions.on_abandoned = lambda calls: self._wake(lambda: self._watch_abandoned(calls))
         name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
@@ -114,6 +127,8 @@ class HttpWorker(StepWorker):
         self.has_left_functions |= shared is not None and bool(shared.thread_calls)
         super().close()
         self._api.close()
+        if self._pool is not None:
+            self._pool.close()
 
     # ------------------------------------------------------------ requests
 

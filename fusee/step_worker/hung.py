@@ -27,6 +27,7 @@ from typing import Any, Protocol
 
 from fusee.base.language import worded
 from fusee.base.logging import logger
+from fusee.executor.kept_slots import PROCESS_ADVICE
 from fusee.io.host.frames import frame_of
 from fusee.sdk.source import application_site
 
@@ -140,6 +141,7 @@ class HungFunctions:
 def report_running(job: Watched, waited_s: float, consequence: str) -> None:
     """Log a function that goes on after it was asked to stop, with the line that it executes."""
     site = application_site(_stack_of(job.runs_in))
+    consequence += PROCESS_ADVICE if isinstance(job.runs_in, int) else ""
     text = "step '%s' (%s) still runs%s, %.0f s after it was asked to stop; %s"
     LOGGER.diagnose(
         "hung-step", text, job.name, job.key, site and f" at {site}", waited_s, consequence

@@ -8,16 +8,18 @@ from typing import NamedTuple
 
 from fusee.api.requests import FOR_POOLS, Caller, PollStepsRequest
 from fusee.base.errors import EngineStopped, FuseeError, PayloadError
-from fusee.step_worker.functions import Functions, WorkerJob
+from fusee.step_worker.functions import Functions
 from fusee.step_worker.hung import WARN_AFTER_S, report_running
+from fusee.step_worker.process_steps import ProcessSteps
 from fusee.step_worker.worker import LOGGER, RETRY_S, StepWorker
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.executor.lag_admission import MeasureLag
-lazy from fusee.executor.process_pool import ProcessSettings
+lazy from fusee.executor.process_pool import ProcessPool
 lazy from fusee.io.host.environment import Environment
 lazy from fusee.record.encryption.cipher import Cipher
 lazy from fusee.sdk.interceptors import InterceptorChain
 lazy from fusee.step_worker.serving import Serving
+lazy from fusee.step_worker.worker_job import WorkerJob
 
 UNREADABLE_S = 10.0
 """For how long a step worker takes no attempts after one that it could not decrypt."""
@@ -32,7 +34,7 @@ class ServingEngine(NamedTuple):
     cipher: Cipher | None
     interceptors: InterceptorChain | None
     measure_lag: MeasureLag | None
-    process_settings: ProcessSettings | None
+    open_processes: Callable[[], ProcessPool] | None
     """None if steps with `process=True` run in threads, as in a simulation."""
     has_broker: Callable[[], bool]
     """Returns whether the broker is in this process, and so ends with it."""
@@ -50,6 +52,9 @@ class ServedWorker(StepWorker):
     unwind_s = 0.25
 
     def __init__(self, serving: Serving, engine: ServingEngine) -> None:
+        processes, specs = None, [spec for spec in serving.specs if spec.in_process]
+        if specs and engine.open_processes is not None:
+            processes = ProcessSteps(engine.open_processes(), specs, serving.slots)
         functions = Functions(
             serving.slots,
             engine.loop,
@@ -57,7 +62,7 @@ class ServedWorker(StepWorker):
             own_loop=serving.own_loop,
             interceptors=engine.interceptors,
             measure_lag=engine.measure_lag,
-            process_settings=engine.process_settings,
+            processes=processes,
         )
         name = engine.environment.entropy(16).hex()
         super().__init__(name, serving.slots, engine.loop, functions, engine.cipher, engine.on_bug)

@@ -23,9 +23,10 @@ from fusee.base.errors import EncodeError, PayloadError, StepCancelled
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import logger
 from fusee.io.host.wakeup import wake_loop
-from fusee.step_worker.functions import Functions, Interrupted, WorkerJob
+from fusee.step_worker.functions import Functions, Interrupted
 from fusee.step_worker.items import ItemSender
 from fusee.step_worker.job import outcome_of, unrecorded, with_items
+from fusee.step_worker.worker_job import WorkerJob
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.record.encryption.cipher import Cipher
 
@@ -55,6 +56,7 @@ class StepWorker(ABC):
         self._loop = loop
         self._wake = wake_loop(loop)
         self._functions = functions
+        self._processes = functions.processes
         self._cipher = cipher
         self._on_failure = on_failure
         self._free = slots
@@ -74,6 +76,8 @@ class StepWorker(ABC):
         """Begin to poll."""
         self._poller = self._spawn(self._poll())
         self._spawn(self._renew())
+        if self._processes is not None:
+            self._spawn(self._processes.follow(self._has_room.set, self._end_polls))
 
     # ------------------------------------------------------------ what a transport decides
 
@@ -180,7 +184,8 @@ class StepWorker(ABC):
 
     async def _ask(self, poll: StepPoll) -> StepPollReply:
         """Send a request, and stop the attempts that its answer names."""
-        reply = await self._send(poll)
+        processes = self._processes
+        reply = await (self._send(poll) if processes is None else processes.ask(poll, self._send))
         for token in reply.stop:
             if (job := self._jobs.get(token)) is not None:
                 job.is_over |= token in reply.ended
@@ -212,6 +217,10 @@ class StepWorker(ABC):
             if not poll.slots:
                 await asyncio.sleep(RETRY_S)
                 continue
+            if self._processes is not None and self._processes.excludes(poll):
+                self._has_room.clear()
+                await self._has_room.wait()
+                continue
             self._free -= poll.slots
             calls = (await self._ask(poll)).calls
             self._free += poll.slots - len(calls)
@@ -236,6 +245,8 @@ class StepWorker(ABC):
         job.uses_http = self.uses_http
         job.items = ItemSender(partial(self._write, job), job.send_details, self._spawn, self._wake)
         self._has_jobs.set()
+        if self._processes is not None:
+            self._processes.take(job)
         return job
 
     async def _fill_slot(self, job: WorkerJob) -> None:
@@ -261,6 +272,8 @@ class StepWorker(ABC):
         self._has_room.set()
 
     async def _outcome_of(self, job: WorkerJob) -> bytes:
+        if self._processes is not None:
+            self._processes.release(job)
         if job.is_stop_requested or not self._is_serving():
             return GIVEN_BACK
         outcome = await self._run(job)

@@ -61,7 +61,8 @@ def test_a_function_that_goes_on_is_reported_once_with_its_line(caplog):
     assert line.startswith("step 'fetch' (a/1/1) still runs at ")
     assert "test_hung.py:" in line
     assert line.endswith(
-        "10 s after it was asked to stop; it keeps its slot until it returns [hung-step]"
+        "10 s after it was asked to stop; it keeps its slot until it returns; a thread cannot be"
+        " killed, but a sync step with process=True can [hung-step]"
     )
 
 

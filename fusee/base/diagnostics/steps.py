@@ -163,9 +163,10 @@ ENTRIES = (
     ),
     Diagnostic(
         "hung-step",
-        "A function on a step worker goes on after it was asked to stop. The step worker may"
+        "A step function goes on after it was asked to stop, and keeps its slot. A step worker may"
         " restart itself to end it.",
-        "Make the function stop when it is cancelled, and give its calls time limits.",
+        "Make the function stop when it is cancelled, and give its calls time limits. In Python,"
+        " give a sync step `process=True`, so that Fusee can kill it.",
     ),
     Diagnostic(
         "engine-unreachable",
