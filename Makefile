@@ -115,8 +115,8 @@ tag: $(PROJECT) ## give the present commit the tags of the release and of each G
 	@$(BIN)/python -m bundle.tag
 
 WHEELS ?= dist/wheels
-wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment; with FUSEE_NATIVE=1 for hosts like this one
-	@FUSEE_NATIVE=$(or $(FUSEE_NATIVE),0) $(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
+wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
+	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
 ##@ Benchmarks
 # The suite `features` needs the libraries that the tests use.
@@ -130,7 +130,7 @@ bench-placement: $(CLUSTER) $(BENCH) ## measure served pools and fleets, and com
 clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-collector .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf .venv-chat-model .venv-wagtail .venv-django-5 .venv-oldest-pydantic fusee/values/codec/_native.abi3.so
+	rm -rf .venv-chat-model .venv-wagtail .venv-django-5
 	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz
 	rm -rf $(foreach one,$(SHOP) $(NODE_WORKER) $(AI_CHAT),$(one)/node_modules $(one)/dist)
 	rm -rf java/target $(STARTER)/target examples/target examples/manual/java/target examples/java_shop/target examples/five_languages/java/target rust/target
@@ -141,7 +141,7 @@ tools: $(DEV) $(TLC)
 tools-cluster: $(CLUSTER)
 tools-ansible: $(ANSIBLE)
 
-$(PROJECT): pyproject.toml fusee/values/codec/_native.c
+$(PROJECT): pyproject.toml
 	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv on $$($(PYTHON) --version)"
 	@test "$$($(BIN)/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv \

@@ -27,12 +27,12 @@ from bench import code_cache, cpu, ratios, store_bytes, zones
 from bench.harness.deployment import (
     ROOT,
     BenchmarkError,
-    compile_native,
+    compile_c_module,
     compile_tree,
     extract_commit,
     resolve_commit,
 )
-from bench.harness.gains import BEFORE_NATIVE, REFERENCE
+from bench.harness.gains import REFERENCE, WITH_C_MODULE
 from bench.harness.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.harness.rounds import Plan
 from bench.harness.rows import Row, checked, exit_code, failed_row, progress, table
@@ -93,12 +93,11 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         facts["against"] = commit[: len(REFERENCE)]
         print(f"Gains are over commit {facts['against']}: more than 1 is better.\n")
         baseline = extract_commit(commit, place / "baseline")
-        if facts["native"]:  # Otherwise its gain would hide a loss against a later commit.
-            compile_native(baseline)
+        compile_c_module(baseline)
         for tree in (ROOT, baseline):
             compile_tree(tree)
-        has_native_targets = facts["native"] and commit.startswith(BEFORE_NATIVE)
-        plan = Plan(baseline, place, options.quick, options.time_limit, has_native_targets)
+        is_against_c = commit.startswith(WITH_C_MODULE)
+        plan = Plan(baseline, place, options.quick, options.time_limit, is_against_c)
         measure_tails = partial(tails.measure, seconds=options.seconds)
         measures = cpu.measure, store_bytes.measure, ratios.measure, measure_tails, shapes.measure
         for measure in measures:

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import hashlib
-import re
-import shutil
 import sys
 import tempfile
-import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bundle import archives, go, native, npm
+from bundle import archives, go, npm
 from bundle.names import NAMES
-from bundle.target import BUILDER, TARGETS
+from bundle.target import TARGETS
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
 
@@ -23,7 +20,6 @@ if TYPE_CHECKING:
 DIST = ROOT / "dist"
 CHECKSUMS = "SHA256SUMS"
 WHEEL = f"{NAMES.wheel}-{__version__}-py3-none-any.whl"
-PLATFORM_WHEEL = f"{NAMES.wheel}-{__version__}-{native.ABI}-{BUILDER.wheel_platform}.whl"
 SOURCE = f"{NAMES.wheel}-{__version__}.tar.gz"
 CRATE = f"{NAMES.crate}-{__version__}.crate"
 COLLECTION = f"{NAMES.galaxy}-cluster-{__version__}.tar.gz"
@@ -32,7 +28,7 @@ MANUAL = f"fusee-manual-{__version__}.tar.gz"
 SDKS = ("typescript", "go", "java", "rust")
 HELM = ROOT / ".venv-conda-helm-4.2.0/bin/helm"
 PATTERNS = (
-    *(WHEEL, PLATFORM_WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL),
+    *(WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL),
     *(npm.SDK_FILE, *map(npm.platform_file, TARGETS)),
     *([] if NAMES.are_placeholders else [f"npm/{npm.SDK_FILE}"]),
     *(target.archive(__version__) for target in TARGETS),
@@ -62,28 +58,6 @@ def write_checksums(folder: Path, files: Iterable[Path]) -> None:
     (folder / CHECKSUMS).write_text("".join(lines))
 
 
-def build_wheels(source: Path, folder: Path) -> None:
-    """Build the pure wheel, and the one with the native module for the builder's platform."""
-    pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
-    run(*pip_wheel, "--no-cache-dir", "--wheel-dir", folder, source, FUSEE_NATIVE="0")
-    with tempfile.TemporaryDirectory() as scratch:
-        run(*pip_wheel, "--no-cache-dir", "--wheel-dir", scratch, source, FUSEE_NATIVE="1")
-        (wheel,) = Path(scratch).glob("*.whl")
-        if not wheel.name.endswith(f"linux_{BUILDER.machine}.whl"):
-            raise BuildFailed(f"{wheel.name} lacks the native module; install cc and Python.h")
-        with zipfile.ZipFile(wheel) as archive:
-            check_glibc(Path(archive.extract(native.MODULE, scratch)))
-        run(sys.executable, "-m", "wheel", "tags", "--platform-tag", BUILDER.wheel_platform, wheel)
-        shutil.copy(Path(scratch, PLATFORM_WHEEL), folder)
-
-
-def check_glibc(library: Path, newest: str = BUILDER.oldest_glibc) -> None:
-    """Raise `BuildFailed` if a library needs a later glibc than the wheel's tag promises."""
-    for version in re.findall(r"GLIBC_([\d.]+)", run("objdump", "-p", library)):
-        if [*map(int, version.split("."))] > [*map(int, newest.split("."))]:
-            raise BuildFailed(f"{library.name} needs glibc {version}; build it on an older system")
-
-
 def build() -> list[Path]:
     """Build the packages that `make bundle` does not, and return all files of the release."""
     # In the checkout, hatchling would follow the links in node_modules, and pack what they name.
@@ -91,8 +65,9 @@ def build() -> list[Path]:
         run("git", "checkout-index", "--all", f"--prefix={tree}/", cwd=ROOT)
         run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=Path(tree))
         go.pack(go.read_modules(Path(tree)), go.VERSION, DIST / "go")
-    # The wheels come from the source package, so their checks show that it is complete too.
-    build_wheels(DIST / SOURCE, DIST)
+    # The wheel comes from the source package, so its checks show that the latter is complete too.
+    pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
+    run(*pip_wheel, "--no-cache-dir", "--wheel-dir", DIST, DIST / SOURCE)
     galaxy = ROOT / ".venv-ansible/bin/ansible-galaxy"
     run(galaxy, "collection", "build", "--force", "--output-path", DIST, ROOT / "ansible")
     run(HELM, "package", "--destination", DIST / "helm", ROOT / "cluster/deploy/helm/fusee")

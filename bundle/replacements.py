@@ -52,7 +52,7 @@ def rules(names: Names) -> list[Rule]:
         Rule("pyproject.toml", r'(\nname = ")fusee(?=")', names.pypi),
         Rule("*", r"[Ff]usee(?=\[[a-z,-]+\])", names.pypi),
         Rule(".ci/floors", r"fusee(?=\[)", names.pypi),
-        Rule("*", rf"fusee(?={_VERSION}(?:-py3-none-any|-cp315-abi3-\w+)?\.whl)", names.wheel),
+        Rule("*", rf"fusee(?={_VERSION}(?:-py3-none-any)?\.whl)", names.wheel),
         Rule("ansible/plugins/*/sources.py", r"(\\s\*)fusee", names.pypi),
         Rule("ansible/plugins/*/sources.py", 'fusee(?=" not in projects)', names.wheel),
         Rule("ansible/plugins/modules/release.py", r'(startswith\(")fusee', names.wheel),

@@ -61,8 +61,7 @@ def install(python: Path, target: Target, folder: Path, scratch: Path) -> list[C
     Fusee's wheel gets a hash too, so pip refuses any requirement of it that `LOCK` does not meet.
     """
     site, own = folder / SITE_PACKAGES, scratch / "requirements.txt"
-    # A host passes values on as bytes, so the native module would not help it.
-    run(python, *_PIP, "wheel", "--no-deps", "--wheel-dir", scratch, ROOT, FUSEE_NATIVE="0")
+    run(python, *_PIP, "wheel", "--no-deps", "--wheel-dir", scratch, ROOT)
     (wheel,) = scratch.glob("*.whl")
     digest = hashlib.sha256(wheel.read_bytes()).hexdigest()
     own.write_text(f"./{wheel.name}[{EXTRAS}] --hash=sha256:{digest}")

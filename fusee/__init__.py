@@ -295,15 +295,3 @@ def _load_without_collections(name: str) -> object:
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
-
-
-def _apply_native_switch() -> None:
-    """Hide the C module if FUSEE_NATIVE turns it off. The codec itself reads no environment."""
-    import os
-    import sys
-
-    if os.environ.get("FUSEE_NATIVE", "").strip().lower() in ("0", "false", "no", "off"):
-        sys.modules["fusee.values.codec._native"] = None  # type: ignore[assignment]
-
-
-_apply_native_switch()

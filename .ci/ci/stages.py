@@ -403,14 +403,6 @@ _PLATFORMS = (
     _loops("engine", 4.5, python.LOOPS_ENGINE),
     _loops("system", 5.5, python.LOOPS_SYSTEM),
     Stage(
-        "native",
-        2.0,
-        f".ci/native {PYTHON} ${{NATIVE_MINUTES:-0.3}}",
-        "fusee/values/codec tests/values bundle/native.py .ci/native",
-        "fusee pyproject.toml",
-        "cc .venv-oldest-pydantic",
-    ),
-    Stage(
         "floors",
         5.4,
         f".ci/floors {PYTHON} {WORKERS}",

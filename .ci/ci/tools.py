@@ -40,7 +40,7 @@ COMMON = "system .venv .venv/optimized"
 
 VARIABLES = (
     *("ARGS", "CONFORMANCE_ONE_KILL", "MODELS", "POSTGRESQL_FROM", "PYTEST_ADDOPTS", "PYTHON"),
-    *("NATIVE_MINUTES", "PYTHONPATH"),
+    "PYTHONPATH",
 )
 """The variables of the environment that change what a stage checks."""
 

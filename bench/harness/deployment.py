@@ -13,6 +13,7 @@ import select
 import signal
 import subprocess
 import sys
+import sysconfig
 import tarfile
 import time
 from collections.abc import Mapping, Sequence
@@ -62,12 +63,16 @@ def extract_commit(commit: str, directory: Path, *more: str) -> Path:
     return directory
 
 
-def compile_native(tree: Path) -> None:
-    """Build the native module of an extracted tree, if that commit has one."""
-    from bundle.native import MODULE, SOURCE, compile_module  # It needs hatchling.
-
-    if (tree / SOURCE).exists():
-        compile_module(tree / SOURCE, tree / MODULE)
+def compile_c_module(tree: Path) -> None:
+    """Build the module in C that release 0.6.0 has, since its users' installations do."""
+    include = f"-I{sysconfig.get_path('include')}"
+    for source in tree.glob("fusee/*/codec/_native.c"):
+        command = ["cc", "-shared", "-fPIC", "-std=c23", "-O3", "-DNDEBUG", include, source]
+        try:
+            subprocess.run([*command, "-o", source.with_suffix(".abi3.so")], check=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            need = "a compiler for C23 named `cc`, and Python's headers"
+            raise BenchmarkError(f"this baseline needs {need}: {error}") from error
 
 
 def compile_tree(tree: Path) -> None:

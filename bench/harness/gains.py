@@ -18,18 +18,22 @@ REFERENCE = BASELINES[-1]
 """The default baseline, which is the previous release."""
 FLOOR, TAIL_FLOOR = 0.97, 0.8
 """The usual bound, and that of a p99 or of the longest block."""
-BEFORE_NATIVE = "dc66346a"
-"""The last release without the native module."""
-NATIVE_TARGETS: dict[str, tuple[float, float | None]] = {
-    "model-1k": (1.15, None),
-    "model-10k": (1.4, None),
-    "model-100k": (1.3, None),
-    "dict-10k": (1.3, None),
-    "shared-model-100k": (1.25, None),
-    "cold-update-1k": (1.2, None),
-    "order_tuned_gc": (1.3, 1.5),
+WITH_C_MODULE = "52e3cb36"
+"""The only release that copies and writes values in C."""
+TARGETS_AGAINST_C: dict[str, tuple[float, float | None]] = {
+    "empty": (0.93, None),
+    "model-1k": (0.82, None),
+    "model-10k": (0.72, None),
+    "model-100k": (0.88, None),
+    "dict-10k": (0.83, None),
+    "dict-100k": (0.9, None),
+    "shared-model-10k": (0.85, None),
+    "shared-model-100k": (0.8, None),
+    "shared-dict-100k": (0.82, None),
+    "cold-update-1k": (0.92, None),
+    "order_tuned_gc": (0.93, 1.2),
 }
-"""The bounds and aims of a tree that uses the native module, against that release."""
+"""The bounds and aims against that release."""
 
 Pair = tuple[float, float]
 """The figures of the working tree and of the other commit in one round."""
@@ -53,9 +57,9 @@ class Gain:
         """Return the gain that two figures show."""
         return current / baseline if self.is_rate else baseline / current
 
-    def for_native(self) -> Gain:
-        """Return this gain with the bound and the aim that it has in `NATIVE_TARGETS`, if any."""
-        bound, aim = NATIVE_TARGETS.get(self.name, (self.bound, self.aim))
+    def against_c(self) -> Gain:
+        """Return this gain with its bound and aim from `TARGETS_AGAINST_C`, if any."""
+        bound, aim = TARGETS_AGAINST_C.get(self.name, (self.bound, self.aim))
         return replace(self, bound=bound, aim=aim)
 
     def is_undecided(self, pairs: Sequence[Pair]) -> bool:

@@ -13,7 +13,6 @@ from typing import Any
 from bench.harness.raw import RawWrites
 from bench.harness.stats import p50, p99, us
 from fusee.io.disk.mounts import find_disk, find_mount
-from fusee.values.codec import native
 
 IN_MEMORY = ("tmpfs", "ramfs", "devtmpfs")
 FOREIGN_MAX = 0.15
@@ -81,7 +80,6 @@ def describe(directory: Path) -> dict[str, Any]:
     return {
         "commit": _commit(),
         "python": f"{platform.python_implementation()} {sys.version.split()[0]}",
-        "native": native.take is not None,
         "cpu": f"{os.cpu_count()} x {_cpu_name()}",
         "system": f"{platform.system()} {platform.release()}",
         "file_system": f"{mount.fs_type} on {mount.source} ({mount.options})",
@@ -118,7 +116,6 @@ def header(facts: dict[str, Any]) -> str:
     return "\n".join(
         [
             f"{facts['python']}, {facts['cpu']}, {facts['system']}",
-            f"the native module is {'in use' if facts['native'] else 'not in use'}",
             f"{facts['file_system']}, disk: {facts['disk']}",
             f"raw durable 4 KiB write ({facts['raw_method']}): "
             f"p50 {us(facts['raw_p50_us'] * 1000)}, p99 {us(facts['raw_p99_us'] * 1000)}",

@@ -26,11 +26,11 @@ class Plan:
     is_quick: bool = False
     minutes: float | None = None
     """The time limit of each set of rows, if the user has replaced the sets' own."""
-    has_native_targets: bool = False
+    is_against_c: bool = False
 
     def gain(self, usual: Gain) -> Gain:
         """Return a gain with the bound that it has in this comparison."""
-        return usual.for_native() if self.has_native_targets else usual
+        return usual.against_c() if self.is_against_c else usual
 
 
 @dataclass(eq=False)

@@ -2,7 +2,6 @@
 
 import json
 import os
-import sys
 import time
 from collections.abc import Mapping
 from typing import Any, cast
@@ -19,7 +18,6 @@ from fusee.io.net.tls import TlsRefused
 from fusee.runtime.cluster import Cluster, certificate_mismatch
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN, LoadedConfig
-from fusee.values.codec import native
 lazy from fusee.server.server import load_tls
 
 EXPIRY_WARNING_DAYS = 14
@@ -54,15 +52,6 @@ def check() -> None:
         role = f"replica {cluster.me} of {len(cluster.replicas)} in cluster {cluster.name}"
     source = loaded.file or "no file; the environment and the defaults"
     click.echo(f"ok ({source}): {role}, directory {loaded.config.dir}")
-    click.echo(_describe_codec())
-
-
-def _describe_codec() -> str:
-    if native.take is not None:
-        return "values: copied and written by the native module"
-    is_off = native.MODULE in sys.modules and not sys.modules[native.MODULE]
-    why = "FUSEE_NATIVE turns it off" if is_off else "this installation lacks it (docs/install.md)"
-    return f"values: copied and written in Python, not by the native module: {why}"
 
 
 def _check_directory(loaded: LoadedConfig) -> None:

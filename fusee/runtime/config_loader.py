@@ -36,7 +36,6 @@ DEFAULT_FILES = (Path("fusee.toml"), Path("/etc/fusee/fusee.toml"))
 DEFAULT_ORIGIN = "default"
 _COMMAND_VARIABLES = {
     CONFIG_VARIABLE,
-    "FUSEE_NATIVE",
     "FUSEE_SEED",
     "FUSEE_TEST_SEED",
     "FUSEE_TLS_CERT",

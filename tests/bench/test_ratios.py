@@ -14,7 +14,7 @@ from bench import costs, cpu, ratios
 from bench.__main__ import GAINS as NAMES
 from bench.harness import paired
 from bench.harness.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
-from bench.harness.gains import NATIVE_TARGETS
+from bench.harness.gains import TARGETS_AGAINST_C
 from bench.harness.loads import Load, Sample
 from bench.harness.paired import Side, Window, measure_pair
 from bench.harness.rounds import Plan
@@ -49,20 +49,20 @@ def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
     assert verdict(106) == "NOT REACHED", "the other load's saving must not hide this"
 
 
-@pytest.mark.parametrize(("is_native", "verdict"), [(False, "reached"), (True, "NOT REACHED")])
-def test_only_the_working_tree_gets_the_advised_collector(monkeypatch, is_native, verdict) -> None:
+@pytest.mark.parametrize(("is_c", "verdict"), [(False, "NOT REACHED"), (True, "reached")])
+def test_only_the_working_tree_gets_the_advised_collector(monkeypatch, is_c, verdict) -> None:
     def measure_pair(sides, _place, _window):
-        return [[Sample(100 if side.load.has_advised_gc else 125, 1)] for side in sides]
+        return [[Sample(100 if side.load.has_advised_gc else 95, 1)] for side in sides]
 
     monkeypatch.setattr(cpu, "measure_pair", measure_pair)
 
-    (row,) = cpu.measure(["order_tuned_gc"], Plan(ROOT, ROOT, has_native_targets=is_native))
+    (row,) = cpu.measure(["order_tuned_gc"], Plan(ROOT, ROOT, is_against_c=is_c))
 
-    assert (row.text, row.verdict) == ("1.25 [1.25-1.25]", verdict)
+    assert (row.text, row.verdict) == ("0.95 [0.95-0.95]", verdict)
 
 
-def test_each_target_of_the_native_module_names_a_row() -> None:
-    assert NATIVE_TARGETS.keys() <= set(NAMES)
+def test_each_target_against_c_names_a_row() -> None:
+    assert TARGETS_AGAINST_C.keys() <= set(NAMES)
 
 
 @pytest.mark.manual

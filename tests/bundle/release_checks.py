@@ -47,7 +47,7 @@ def test_the_python_packages_have_the_tracked_files_and_no_others():
     assert set(archives.read(DIST / release.SOURCE)) - tracked == {"PKG-INFO"}
 
 
-@pytest.mark.parametrize("package", [release.WHEEL, release.PLATFORM_WHEEL, release.SOURCE])
+@pytest.mark.parametrize("package", [release.WHEEL, release.SOURCE])
 def test_the_quickstart_of_the_readme_charges_once(package, tmp_path):
     program = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "README.md").read_text())[0]
     (tmp_path / "shop.py").write_text(program)
@@ -59,8 +59,6 @@ def test_the_quickstart_of_the_readme_charges_once(package, tmp_path):
 
     assert (first, second) == (f"charging 1980\n{second}", "shipped, paid by ch_1\n")
     assert "completed" in run(tools / "fusee", "runs", "list", "--dir", "data", cwd=tmp_path)
-    is_native = "written by the native" in run(tools / "fusee", "config", "check", cwd=tmp_path)
-    assert is_native is (package != release.WHEEL)
 
 
 def test_ansible_finds_the_playbooks_of_the_installed_collection(tmp_path):

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
 import signal
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Engine
-from fusee.values.codec import native
 from tests.support.waiting import wait_until
 
 
@@ -31,20 +26,6 @@ def test_check_accepts_a_file_or_names_the_line(fusee, file):
     assert (good.exit_code, bad.exit_code) == (0, 2)
     assert "a standalone engine" in good.stdout
     assert f"{file}:2: unknown key 'healht'; did you mean 'health'?" in bad.stderr
-
-
-@pytest.mark.real
-@pytest.mark.parametrize("switch", ["", "0", " Off"])
-def test_check_says_whether_the_native_module_is_in_use(tmp_path, switch):
-    is_built = Path(native.__file__).with_name("_native.abi3.so").exists()
-    command = [sys.executable, "-m", "fusee.cli", "config", "check"]
-    variables = os.environ | {"FUSEE_NATIVE": switch}
-
-    done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, check=True)
-
-    end = "turns it off" if switch else "by the native module" if is_built else "(docs/install.md)"
-    assert done.stdout.decode().splitlines()[1].endswith(end)
-    assert not done.stderr
 
 
 def test_check_refuses_a_directory_that_is_a_file(fusee, file):

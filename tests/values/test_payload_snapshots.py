@@ -16,7 +16,7 @@ import pytest
 
 from fusee.base.errors import DecodeError, EncodeError
 from fusee.base.run_rules import call_at_level
-from fusee.values.codec import model_snapshots, native, pydantic_models, scalars, snapshots, source
+from fusee.values.codec import model_snapshots, pydantic_models, scalars, snapshots, source
 from fusee.values.codec.exact import EXACT_MARK
 from fusee.values.codec.payload import clear_codec_cache, codec_for
 from fusee.values.codec.plan import JsonSource
@@ -28,9 +28,7 @@ SEEDS = range(120)
 
 
 @pytest.fixture(autouse=True)
-def _python_code_only(monkeypatch):
-    """test_native.py compares the native module with the code that these tests check."""
-    monkeypatch.setattr(native, "take", None)
+def _new_codecs():
     clear_codec_cache()
     yield
     clear_codec_cache()

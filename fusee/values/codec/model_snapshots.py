@@ -23,7 +23,6 @@ from uuid import UUID
 import msgspec
 
 from fusee.base.run_rules import WRITER
-from fusee.values.codec import native
 from fusee.values.codec.exact import MEMBER
 from fusee.values.codec.layouts import is_numbered
 from fusee.values.codec.losses import slots_of
@@ -83,7 +82,6 @@ class SimpleSchema(NamedTuple):
     has_sets: bool
     tags: Tags
     """Every variant of the validator refuses other strings under these keys."""
-    node: native.Node
 
 
 class _Part(NamedTuple):
@@ -99,7 +97,6 @@ class _Part(NamedTuple):
     """Set for a class with fields."""
     body: Sequence[str] = ()
     """If all its fields have a `test`: the lines that set `copy` and `patches` from `value`."""
-    node: native.Node = ()
 
 
 def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
@@ -111,12 +108,9 @@ def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
     except Exception:  # `NotSimple`, or a schema of an unknown shape
         return None
     tags = {} if builder.converts_input or builder.has_aliases else part.tags or {}
-    is_plain = builder.is_direct and not builder.has_sets
-    writes_aliases = by_alias and builder.has_aliases
-    is_direct = is_plain and not writes_aliases
-    # The module writes aliases, but not in the parts that it leaves to Python.
-    node = part.node if is_plain and not (writes_aliases and builder.calls_for_classes) else ()
-    return SimpleSchema(function, builder.has_validators, is_direct, builder.has_sets, tags, node)
+    is_direct = builder.is_direct and not builder.has_sets
+    is_direct = is_direct and not (by_alias and builder.has_aliases)
+    return SimpleSchema(function, builder.has_validators, is_direct, builder.has_sets, tags)
 
 
 def have_distinct_tags(one: Tags, other: Tags) -> bool:
@@ -133,9 +127,6 @@ class _Builder:
         self.has_sets = self.has_aliases = self.has_validators = False
         self.converts_input = False
         """Whether a validator sees the JSON before pydantic does."""
-        self.calls_for_classes = False
-        """Whether the native module leaves a part that contains a class to the generated code."""
-        self._class_uses = 0
         self._by_alias = by_alias
         self._definitions: dict[str, _Node] = {}
         self._classes: dict[int, _Part] = {}
@@ -147,7 +138,7 @@ class _Builder:
         builders: dict[str, Callable[[_Node, _Node], _Part]] = {
             **dict.fromkeys(_LEAVES, self._leaf),
             **dict.fromkeys(_SEQUENCES, self._sequence),
-            "any": lambda node, config: _Part("(copy_json(item, depth), None)", node=(native.ANY,)),
+            "any": lambda node, config: _Part("(copy_json(item, depth), None)"),
             "datetime": self._datetime,
             "enum": self._choice,
             "literal": self._choice,
@@ -159,12 +150,7 @@ class _Builder:
             "dataclass": self._class,
         }
         require(node["type"] in builders)
-        class_uses = self._class_uses
-        part = builders[node["type"]](node, config)
-        if part.node or native.take is None:
-            return part
-        self.calls_for_classes |= self._class_uses > class_uses
-        return part._replace(node=(native.CALL, self.source.function(part.pair)))
+        return builders[node["type"]](node, config)
 
     def _unwrap(self, node: _Node) -> _Node:
         """Check a node's keys, and skip the nodes that change neither the JSON nor the copy."""
@@ -198,7 +184,7 @@ class _Builder:
             condition = f"item.version == {version:d}"
         is_exact = f"type(item) is {self.source.name(cls)}"
         test = condition if cls in (int, float) else f"{is_exact} and {condition}"
-        return _immutable(test, cls, () if version else native.leaf(cls))
+        return _immutable(test, cls)
 
     def _choice(self, node: _Node, config: _Node) -> _Part:
         choices = node.get("members") or node["expected"]
@@ -218,8 +204,7 @@ class _Builder:
                 has_layouts = f"{name(WRITER)}.rules.stores_layouts"
                 patch = f"({{{MEMBER!r}: item._name_}} if {has_layouts} else {{}})"
             return _Part(f"((item, {patch}) if {test} else give_up())", cls)
-        leaf = native.leaf(cls, None if node["type"] == "enum" else {*choices})
-        return _immutable(test, cls, leaf)
+        return _immutable(test, cls)
 
     def _datetime(self, node: _Node, config: _Node) -> _Part:
         require(node.get("tz_constraint") in (None, "aware"))
@@ -242,9 +227,7 @@ class _Builder:
             copy = f"{cls.__name__}(sorted(copies, key={self.source.name(write)}))"
         else:
             copy = "copies" if cls is list else "tuple(copies)"
-        part = self._container(cls, [], "value", item, copy)
-        is_ordered = cls in native.SEQUENCES
-        return part._replace(node=(native.SEQUENCES[cls], item.node)) if is_ordered else part
+        return self._container(cls, [], "value", item, copy)
 
     def _fixed_tuple(self, items: list[_Part]) -> _Part:
         name = self.source.name()
@@ -263,9 +246,7 @@ class _Builder:
         require(key.cls is str or (is_lax and _is_key(key.cls)))
         checks = ["for item in value:", f"    {unless(key.test)}"]
         item = self.part(node["values_schema"], config)
-        part = self._container(dict, checks, "value.values()", item, "dict(zip(value, copies))")
-        takes_any_text = key.node == native.leaf(str)
-        return part._replace(node=(native.DICT, item.node)) if takes_any_text else part
+        return self._container(dict, checks, "value.values()", item, "dict(zip(value, copies))")
 
     def _container(self, cls: type, body: list[str], items: str, item: _Part, copy: str) -> _Part:
         name = self.source.name()
@@ -285,10 +266,9 @@ class _Builder:
 
     def _nullable(self, node: _Node, config: _Node) -> _Part:
         inner = self.part(node["schema"], config)
-        union = native.union({type(None): (native.ANY,)}, inner.node)
         if inner.test:
-            return _immutable(f"item is None or {inner.test}", None, union)
-        return _Part(f"((None, None) if item is None else {inner.pair})", node=union)
+            return _immutable(f"item is None or {inner.test}", None)
+        return _Part(f"((None, None) if item is None else {inner.pair})")
 
     def _union(self, node: _Node, config: _Node) -> _Part:
         choices = [item[0] if class_of(item) is tuple else item for item in node["choices"]]
@@ -315,14 +295,12 @@ class _Builder:
 
     def _by_class(self, members: list[_Part]) -> _Part:
         cases = (f"{m.pair} if type(item) is {self.source.name(m.cls)} else " for m in members)
-        union = native.union({member.cls: member.node for member in reversed(members)})
-        return _Part(f"({''.join(cases)}give_up())", node=union)
+        return _Part(f"({''.join(cases)}give_up())")
 
     # ------------------------------------------------------------ classes
 
     def _class(self, node: _Node, config: _Node) -> _Part:
         """Return the part of a model or a dataclass."""
-        self._class_uses += 1
         if id(node) in self._classes:
             return self._classes[id(node)]
         cls, config, inner = node["cls"], node.get("config", {}), self._unwrap(node["schema"])
@@ -339,13 +317,8 @@ class _Builder:
         }
         function = self.source.name()
         part = _Part(f"{function}(item, depth)", cls, tags=tags)
-        entries: list[native.Node] = []  # They are added later, since they may refer to the class.
-        if native.take is not None and native.is_plain_class(cls, keys.values()):
-            state = native.model_state(cls, fields) if is_model else None
-            part = part._replace(node=(native.OBJECT, cls, entries, state))
         self._classes[id(node)] = part
         items = {n: self._field(field, fields[n]["schema"], config) for n, field in nodes.items()}
-        entries += (native.field(name, keys[name], item.node) for name, item in items.items())
         body = ["fields, patches = value.__dict__.copy(), {}"]
         body.append(unless(f"[*fields] == {self.source.name([*fields])}"))
         for name, item in items.items():
@@ -409,9 +382,9 @@ class _Builder:
         return body + [f"{put}(copy, {state})" for put, state in zip(setters, states, strict=True)]
 
 
-def _immutable(test: str, cls: Any, node: native.Node) -> _Part:
+def _immutable(test: str, cls: Any) -> _Part:
     test = test.removesuffix(" and True")
-    return _Part(f"((item, None) if {test} else give_up())", cls, test, node=node)
+    return _Part(f"((item, None) if {test} else give_up())", cls, test)
 
 
 def _steps(part: _Part, key: str) -> list[str]:

@@ -22,7 +22,7 @@ from typing import Any, Literal, cast, get_args, get_origin
 import msgspec
 
 from fusee.base.run_rules import WRITER
-from fusee.values.codec import hints, native
+from fusee.values.codec import hints
 from fusee.values.codec.containers import OBJECT
 from fusee.values.codec.exact import (
     EXACT_MARK,
@@ -121,14 +121,6 @@ class PydanticPlan(Plan):
         return not self.simple and any(
             node["type"] in ("set", "frozenset") for node in self.schema_nodes()
         )
-
-    def node(self) -> native.Node:
-        """Return the node with which the native module does what `snapshot` does."""
-        simple, reader = self.simple, self._readers[0]
-        if simple is None or not simple.node or (simple.has_validators and reader != NO_VALIDATORS):
-            return ()
-        details_end = write({"reader": reader})[1:] if reader else b""
-        return native.TAGGED, simple.node, details_end, _write_fields
 
     def snapshot(self, value: Any) -> tuple[Any, Any]:
         """Return the lowered value and its copy. Raises if the schema or value is not simple."""

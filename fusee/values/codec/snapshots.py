@@ -5,21 +5,19 @@ simple value has exactly the annotated classes, and nothing that `Plan.lower` wo
 those, one function that is generated from the plan checks the value and copies it (PV-1).
 
 A snapshot never refuses a value. Any other type or value takes the general path: `Plan.lower`,
-which names the fault if there is one, and then the reader. If the native module is in use, it gets
-each value first, and the generated function decides whatever it declines (PV-8).
+which names the fault if there is one, and then the reader.
 """
 
 from collections.abc import Callable, Collection
 from datetime import UTC, date, datetime
 from inspect import getattr_static, isdatadescriptor, ismemberdescriptor
 from itertools import combinations
-from typing import Any, NamedTuple
+from typing import Any
 from uuid import UUID
 
 import msgspec
 
 from fusee.base.run_rules import WRITER
-from fusee.values.codec import native
 from fusee.values.codec.containers import DictPlan, ListPlan, TuplePlan, UnionPlan
 from fusee.values.codec.exact import KEY, may_have_tag
 from fusee.values.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
@@ -42,13 +40,6 @@ type _Take = Callable[[Any], tuple[Any, Any]]
 """Returns the lowered value and the copy. Raises if the value is not simple."""
 
 
-class _Built(NamedTuple):
-    """How the Python code and the native module take the values of a simple plan."""
-
-    take: _Take
-    node: native.Node
-
-
 class Snapshotter:
     """Takes the snapshots of one plan's values."""
 
@@ -58,7 +49,6 @@ class Snapshotter:
         self._skips_validators = skips_validators
         self._is_built = self._has_models = False
         self._take: _Take | None = None
-        self._node: native.Node = ()
 
     def take(self, value: Any, copies: bool = True) -> tuple[bytes, Any] | None:
         """Return the JSON and the copy of a simple value, and None for any other.
@@ -71,13 +61,7 @@ class Snapshotter:
         try:
             if not self._is_built:  # Not earlier, because many codecs never write a value.
                 self._is_built, self._has_models = True, _has_models(self._plan)
-                self._take, self._node = _build(self._plan, skips_validators=self._skips_validators)
-            if self._node and native.take is not None:
-                try:
-                    if taken := native.take(self._node, write, value, copies):
-                        return taken
-                except Exception:  # The generated function decides.
-                    pass
+                self._take = _build(self._plan, skips_validators=self._skips_validators)
             if self._take is None:
                 return None
             lowered, copy = self._take(value)
@@ -92,17 +76,16 @@ def _has_models(plan: Plan) -> bool:
     return any(isinstance(node, ModelPlan) for node in reachable(plan))
 
 
-def _build(plan: Plan, *, skips_validators: bool = False) -> _Built:
-    """Return the function and the node of a simple plan. Raises `NotSimple`."""
+def _build(plan: Plan, *, skips_validators: bool = False) -> _Take:
+    """Return the function of a simple plan. Raises `NotSimple`."""
     require(not (plan.constrained or plan.hooked))
     if isinstance(plan, ModelPlan):
         require(plan.simple)
-        return _Built(plan.snapshot, plan.node())
+        return plan.snapshot
     if not _has_models(plan):
         builder = _Builder(skips_validators=skips_validators)
         copy = builder.copy(plan)
-        node = () if native.take is None else builder.node(plan)
-        return _Built(builder.source.compile(f"(copy := {copy}), copy"), node)
+        return builder.source.compile(f"(copy := {copy}), copy")
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
         return _list_of_models(plan)
@@ -113,19 +96,19 @@ def _build(plan: Plan, *, skips_validators: bool = False) -> _Built:
     raise NotSimple
 
 
-def _list_of_models(plan: ListPlan) -> _Built:
-    take_item, item_node = _build(plan.item)
+def _list_of_models(plan: ListPlan) -> _Take:
+    take_item = _build(plan.item)
 
     def take(value: Any) -> tuple[Any, Any]:
         require(type(value) in plan.accepted)
         lowered, copies = zip(*map(take_item, value), strict=True) if value else ((), ())
         return lowered, plan.base(copies)
 
-    return _Built(take, native.container(native.SEQUENCES[plan.base], item_node))
+    return take
 
 
-def _dict_of_models(plan: DictPlan) -> _Built:
-    take_values, list_node = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)))
+def _dict_of_models(plan: DictPlan) -> _Take:
+    take_values = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)))
 
     def take(value: Any) -> tuple[Any, Any]:
         keys = [*value] if class_of(value) is dict else give_up()
@@ -133,11 +116,11 @@ def _dict_of_models(plan: DictPlan) -> _Built:
         lowered, copies = take_values([*value.values()])
         return dict(zip(keys, lowered, strict=True)), dict(zip(keys, copies, strict=True))
 
-    return _Built(take, list_node and (native.DICT, list_node[1]))
+    return take
 
 
-def _union_of_models(plan: UnionPlan) -> _Built:
-    by_class: dict[type, _Built] = {}
+def _union_of_models(plan: UnionPlan) -> _Take:
+    by_class: dict[type, _Take] = {}
     for member in plan.members:
         if isinstance(member, ModelPlan):
             by_class[member.cls] = _build(member)
@@ -153,13 +136,11 @@ def _union_of_models(plan: UnionPlan) -> _Built:
             require(have_distinct_tags(*tags))
     models = [member.origin for member in plan.members if isinstance(member, ModelPlan)]
     require(len({*models}) == len(models))  # `Page[Item]` also accepts a `Page`.
-    takes = {cls: built.take for cls, built in by_class.items()}
-    node = native.union({cls: built.node for cls, built in by_class.items()})
 
     def take(value: Any) -> tuple[Any, Any]:
-        return takes[class_of(value)](value)
+        return by_class[class_of(value)](value)
 
-    return _Built(take, node)
+    return take
 
 
 class _Builder:
@@ -170,41 +151,6 @@ class _Builder:
         self._skips_validators = skips_validators
         self._functions: dict[Plan, str] = {}
         """The name of each container's function, since a class may refer to itself."""
-        self._nodes: dict[Plan, native.Node] = {}
-        """The node of each class, for the same reason."""
-
-    def node(self, plan: Plan) -> native.Node:
-        """Return the node that does what `copy` does, for a plan that `copy` has accepted."""
-        if isinstance(plan, AnyPlan):
-            return (native.ANY,)
-        if isinstance(plan, FloatScalar):
-            return native.leaf(float)
-        if isinstance(plan, (Scalar, EnumScalar, TextForm)) and plan.plain:
-            (cls,) = plan.plain
-            return native.leaf(cls)
-        if isinstance(plan, UnionPlan):
-            others = [member for member in plan.members if not member.plain]
-            is_optional = len(others) == 1 and [*plan.plain] == [type(None)]
-            other = self.node(others[0]) if is_optional else self._call(plan)
-            return native.union({cls: native.leaf(cls) for cls in plan.plain}, other)
-        if isinstance(plan, ListPlan):
-            return native.SEQUENCES[plan.base], self.node(plan.item)
-        if isinstance(plan, DictPlan) and self.node(plan.key) == native.leaf(str):
-            return native.DICT, self.node(plan.value)
-        if type(plan) is ObjectPlan and plan.attributes is not None:
-            return self._nodes.get(plan) or self._object_node(plan)
-        return self._call(plan)
-
-    def _object_node(self, plan: ObjectPlan) -> native.Node:
-        if not native.is_plain_class(plan.cls, plan.names):
-            return self._call(plan)
-        fields: list[native.Node] = []
-        node = self._nodes[plan] = native.OBJECT, plan.cls, fields, None
-        fields += map(native.field, plan.names, plan.names, map(self.node, plan.plans))
-        return node
-
-    def _call(self, plan: Plan) -> native.Node:
-        return native.CALL, self.source.function(f"({self.copy(plan)}, None)")
 
     def copy(self, plan: Plan) -> str:
         """Return the expression for the copy of `item`. Raises `NotSimple`."""

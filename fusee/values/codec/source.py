@@ -59,11 +59,6 @@ class Source:
         self._lines.append(f"def {name}(value, depth):")
         self._lines += [f"    {line}" for line in (check, "depth += 1", *body)]
 
-    def function(self, expression: str) -> Callable[[Any, int], Any]:
-        """Return an expression as a function of `item` and `depth`, for use after `compile`."""
-        function: Callable[..., Any] = eval(f"lambda item, depth: {expression}", self._globals)
-        return function
-
     def compile(self, expression: str) -> Callable[[Any], Any]:
         """Return the function that evaluates an expression for its argument."""
         lines = [*self._lines, f"def snapshot(item, depth=0): return {expression}"]
