@@ -107,11 +107,11 @@ def test_each_item_of_a_container_keeps_its_own_unset_fields(cls):
     basket = Basket(listed=lines, fixed=lines, named=dict(zip("abc", lines, strict=True)))
     schema = analyse(Basket.__pydantic_core_schema__, by_alias=False)
 
-    copy, patch = schema.copy_and_patch(basket)
+    copy, _, patch = schema.function(True)(basket)
 
     assert copy == basket
     second = {"items": {"1": {"set": ["sku"]}}}
     assert patch == {"fields": dict.fromkeys(["listed", "fixed", "named"], second)}
     basket.listed.append(Order(lines=()))
     with pytest.raises(NotSimple):
-        schema.copy_and_patch(basket)
+        schema.function(True)(basket)

@@ -6,8 +6,10 @@ Each seed makes a random annotation and values for it, some of which are spoiled
 import dataclasses
 import operator
 import re
+from collections.abc import Hashable
 from contextlib import suppress
 from datetime import datetime
+from itertools import chain
 from typing import Annotated, Any, Literal
 
 import attrs
@@ -22,7 +24,16 @@ from fusee.values.codec.payload import clear_codec_cache, codec_for
 from fusee.values.codec.plan import JsonSource
 from fusee.values.codec.pydantic_models import PydanticPlan
 from fusee.values.codec.signature import step_signature
-from tests.values.random_values import BERLIN, NOON, State, mutable_parts, random_case, shown
+from tests.values.random_values import (
+    BERLIN,
+    LEAVES,
+    NOON,
+    SPOILED,
+    State,
+    mutable_parts,
+    random_case,
+    shown,
+)
 
 SEEDS = range(120)
 
@@ -65,6 +76,7 @@ def outcomes(annotation, values):
         codec.roundtrip,
         lambda value: codec.decode(codec.encode(value)),
         lambda value: signature.snapshot_call((value,), {}),
+        lambda value: signature.snapshot_call((value,), {}, False, False)[0],  # As a replay does.
         lambda value: call_at_level(2, codec.encode, value),
     ]
     return [outcome(function, value) for value in values for function in functions]
@@ -112,16 +124,16 @@ def test_a_tagged_model_that_is_parsed_once_equals_one_that_is_lifted():
 
 
 def keep_the_zone(self, moment):
-    return moment, None
+    return moment, moment, None
 
 
 @pytest.mark.parametrize(
     ("in_model", "target", "name", "bug"),
     [
-        (True, model_snapshots._Datetimes, "copy_and_patch", keep_the_zone),
-        (True, model_snapshots, "_steps", lambda part, key: [f"item, _ = {part.pair}"]),
+        (True, model_snapshots._Datetimes, "triple", keep_the_zone),
+        (True, model_snapshots, "_steps", lambda part, key: [f"item, plain, _ = {part.triple}"]),
         (False, snapshots, "IS_FLOAT", "type(item) is float"),
-        (False, source, "copy_json", lambda value, depth: value),
+        (False, source, "copy_list", lambda value, depth: value),
         (False, scalars, "is_detached", lambda value: False),
     ],
     ids=["zone", "nested patch", "NaN", "shared list", "enum member"],
@@ -191,3 +203,44 @@ def test_a_part_that_occurs_twice_without_annotation_stays_one_object():
     part = []
     _, (copied,), _ = step_signature(lambda value: None).snapshot_call(([part, part],), {})
     assert copied[0] is copied[1] is not part
+
+
+ROW = {"sku": "a", "count": 1, "price": 0.5, "note": None}
+LONG_LISTS = {
+    "rows": lambda item: [*[ROW] * 20, ROW | {"price": item}],
+    "first row": lambda item: [ROW | {"price": item}, *[ROW] * 20],
+    "wider row": lambda item: [*[ROW] * 20, ROW | {"more": item}],
+    "no row": lambda item: [*[ROW] * 20, item],
+    "key": lambda item: [*[ROW] * 20, {item if isinstance(item, Hashable) else 1: "a"}],
+    "numbers": lambda item: [*[0.5] * 20, item],
+    "texts": lambda item: [*["a"] * 20, item],
+}
+
+
+@pytest.mark.parametrize("annotation", [Any, list, list[dict]])
+@pytest.mark.parametrize("make", LONG_LISTS.values(), ids=LONG_LISTS)
+def test_both_paths_agree_on_long_lists(annotation, make):
+    items = [*SPOILED, *chain(*LEAVES.values()), 10**400, 10**1001, 1.7e308, [1], {"a": [1]}]
+    values = [make(item) for item in items]
+    fast = outcomes(annotation, values)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(snapshots.Snapshotter, "take", lambda *args: None)
+        assert fast == outcomes(annotation, values)
+
+
+@pytest.mark.parametrize("annotation", [Any, list, list[dict]])
+def test_the_check_by_columns_finds_a_key_that_a_dict_has_lost_or_gained(annotation):
+    """It relies on how CPython stores keys, which depends on a dict's past."""
+    shrunk, grown = ROW | {1: "a"}, vars(type("Row", (), {})())
+    del shrunk[1]
+    grown |= ROW | {State.NEW: "a"}
+    values = [[*[ROW] * 20, row] for row in (shrunk, grown, {})]
+    fast = outcomes(annotation, values)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(snapshots.Snapshotter, "take", lambda *args: None)
+        assert fast == outcomes(annotation, values)
+
+
+def test_a_long_list_of_rows_is_checked_by_columns():
+    assert source._copy_rows([ROW] * 20) == [ROW] * 20
+    assert source._copy_rows([ROW, {State.NEW: "a"}]) is source._copy_rows([ROW, {1: "a"}]) is None

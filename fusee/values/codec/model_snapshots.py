@@ -2,8 +2,8 @@
 
 A *simple* schema has only parts that pydantic writes and reads without loss. What can still differ
 is in the value: a wrong class, NaN, a zone, or the set of given fields. One function, generated
-from the schema, checks those. It returns the patch that `Patcher.diff` would find, and the copy
-that the reader would make (PV-1).
+from the schema, checks those. It returns the copy that the reader would make, the plain data that
+pydantic would dump, and the patch that `Patcher.diff` would find (PV-1).
 
 The tables below list what is known to be harmless, so a schema with anything that a later pydantic
 adds takes the general path.
@@ -30,7 +30,7 @@ from fusee.values.codec.model_layouts import member_patch
 from fusee.values.codec.model_patches import Patch, replacement
 from fusee.values.codec.plan import class_of
 from fusee.values.codec.scalars import is_detached, write
-from fusee.values.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, require, unless
+from fusee.values.codec.source import COPY_ANY, IS_FLOAT, IS_INT, NotSimple, Source, require, unless
 from fusee.values.codec.tags import ANY
 from fusee.values.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
 from fusee.values.codec.zones import zone_details, zone_info_class
@@ -73,13 +73,11 @@ _CONFIG_KEYS = frozenset(_SETTINGS.split())
 class SimpleSchema(NamedTuple):
     """What is known about a simple schema."""
 
-    copy_and_patch: Callable[[Any], tuple[Any, Patch | None]]
-    """Raises if the value is not simple."""
+    function: Callable[[bool], Callable[[Any], tuple[Any, Any, Patch | None]]]
+    """Takes `copies`, and returns the generated function. That raises for a value that is not
+    simple."""
     has_validators: bool
     """Whether the results hold only for a reader without validators and constraints."""
-    is_direct: bool
-    """Whether writing each model's `__dict__` gives the same bytes as pydantic's dump."""
-    has_sets: bool
     tags: Tags
     """Every variant of the validator refuses other strings under these keys."""
 
@@ -87,16 +85,19 @@ class SimpleSchema(NamedTuple):
 class _Part(NamedTuple):
     """A part of a schema: its code, and what a union needs to know."""
 
-    pair: str
-    """The expression for the copy and the patch of `item`."""
+    triple: str
+    """The expression for the copy, the plain data and the patch of `item`."""
     cls: Any = None
     """The exact class of all values, if they have one."""
     test: str = ""
-    """If values are their own copy and have no patch: whether `item` is simple."""
+    """If values are their own copy and plain data: whether `item` is simple."""
     tags: Tags | None = None
     """Set for a class with fields."""
     body: Sequence[str] = ()
-    """If all its fields have a `test`: the lines that set `copy` and `patches` from `value`."""
+    """If all its fields have a `test`: the lines that set `copy`, `plains` and `patches`."""
+
+
+_ANY = _Part(f"(item := {COPY_ANY}, item, None)")
 
 
 def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
@@ -104,13 +105,11 @@ def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
     builder = _Builder(by_alias)
     try:
         part = builder.part(dict(schema), {})
-        function = builder.source.compile(part.pair)
     except Exception:  # `NotSimple`, or a schema of an unknown shape
         return None
     tags = {} if builder.converts_input or builder.has_aliases else part.tags or {}
-    is_direct = builder.is_direct and not builder.has_sets
-    is_direct = is_direct and not (by_alias and builder.has_aliases)
-    return SimpleSchema(function, builder.has_validators, is_direct, builder.has_sets, tags)
+    function = cache(lambda copies: builder.source.compile(part.triple, copies=copies))
+    return SimpleSchema(function, builder.has_validators, tags)
 
 
 def have_distinct_tags(one: Tags, other: Tags) -> bool:
@@ -123,8 +122,7 @@ class _Builder:
 
     def __init__(self, by_alias: bool) -> None:
         self.source = Source()
-        self.is_direct = True
-        self.has_sets = self.has_aliases = self.has_validators = False
+        self.has_aliases = self.has_validators = False
         self.converts_input = False
         """Whether a validator sees the JSON before pydantic does."""
         self._by_alias = by_alias
@@ -138,7 +136,7 @@ class _Builder:
         builders: dict[str, Callable[[_Node, _Node], _Part]] = {
             **dict.fromkeys(_LEAVES, self._leaf),
             **dict.fromkeys(_SEQUENCES, self._sequence),
-            "any": lambda node, config: _Part("(copy_json(item, depth), None)"),
+            "any": lambda node, config: _ANY,
             "datetime": self._datetime,
             "enum": self._choice,
             "literal": self._choice,
@@ -179,11 +177,13 @@ class _Builder:
 
     def _leaf(self, node: _Node, config: _Node) -> _Part:
         cls, condition = _LEAVES[node["type"]]
-        self.is_direct &= cls not in (time, timedelta)
         if version := node.get("version"):
             condition = f"item.version == {version:d}"
         is_exact = f"type(item) is {self.source.name(cls)}"
         test = condition if cls in (int, float) else f"{is_exact} and {condition}"
+        if cls in (time, timedelta):  # msgspec writes these differently.
+            plain = self.source.name(import_module("pydantic_core").to_jsonable_python)
+            return _Part(f"((item, {plain}(item), None) if {test} else give_up())", cls)
         return _immutable(test, cls)
 
     def _choice(self, node: _Node, config: _Node) -> _Part:
@@ -203,13 +203,12 @@ class _Builder:
             if all(map(is_numbered, choices)) and not issubclass(cls, Flag):  # Each has a name.
                 has_layouts = f"{name(WRITER)}.rules.stores_layouts"
                 patch = f"({{{MEMBER!r}: item._name_}} if {has_layouts} else {{}})"
-            return _Part(f"((item, {patch}) if {test} else give_up())", cls)
+            return _Part(f"((item, item, {patch}) if {test} else give_up())", cls)
         return _immutable(test, cls)
 
     def _datetime(self, node: _Node, config: _Node) -> _Part:
         require(node.get("tz_constraint") in (None, "aware"))
-        self.is_direct &= _datetimes().is_direct
-        return _Part(f"{self.source.name(_datetimes().copy_and_patch)}(item)", datetime)
+        return _Part(f"{self.source.name(_datetimes().triple)}(item)", datetime)
 
     # ------------------------------------------------------------ containers
 
@@ -220,23 +219,27 @@ class _Builder:
         if cls is tuple:
             (items,) = items
         item = self.part(items, config)
+        if cls is list and item is _ANY:
+            return _Part("(item := copy_list(item, depth), item, None)", list)
         if cls in (set, frozenset):
             require(_is_key(item.cls))
-            self.has_sets = True
             # The order of insertion decides the order of iteration.
-            copy = f"{cls.__name__}(sorted(copies, key={self.source.name(write)}))"
+            ordered = f"sorted(copies, key={self.source.name(write)})"
+            ends = f"{cls.__name__}(plains := {ordered}), plains"
         else:
-            copy = "copies" if cls is list else "tuple(copies)"
-        return self._container(cls, [], "value", item, copy)
+            ends = "copies, plains" if cls is list else "tuple(copies), plains"
+        part = self._container(cls, [], "value", item, ends)
+        or_empty = f"(([], (), None) if type(item) is list and not item else {part.triple})"
+        return _Part(or_empty, list) if cls is list else part
 
     def _fixed_tuple(self, items: list[_Part]) -> _Part:
         name = self.source.name()
-        body = [unless(f"len(value) == {len(items)}"), "copies, patches = [*value], {}"]
+        body = [unless(f"len(value) == {len(items)}")]
+        body.append("copies, plains, patches = [*value], [*value], {}")
         for index, item in enumerate(items):
-            body += _steps_at(f"copies[{index}]", item, str(index))
-        self.source.define(
-            name, tuple, [*body, "return (*copies,), patches and {'items': patches}"]
-        )
+            body += _steps_at(f"copies[{index}]", f"plains[{index}]", item, str(index))
+        body.append("return (*copies,), plains, patches and {'items': patches}")
+        self.source.define(name, tuple, body)
         return _Part(f"{name}(item, depth)", tuple)
 
     def _dict(self, node: _Node, config: _Node) -> _Part:
@@ -244,22 +247,32 @@ class _Builder:
         key = self.part({"type": "str"} if keys["type"] == "any" else keys, config)
         is_lax = keys["type"] != "literal" and not (keys.get("strict") or config.get("strict"))
         require(key.cls is str or (is_lax and _is_key(key.cls)))
-        checks = ["for item in value:", f"    {unless(key.test)}"]
+        checks = ["value = value.copy()", "for item in value:", f"    {unless(key.test)}"]
         item = self.part(node["values_schema"], config)
-        return self._container(dict, checks, "value.values()", item, "dict(zip(value, copies))")
+        if item is _ANY and keys["type"] in ("any", "str"):
+            return _Part("(item := copy_dict(item, depth), item, None)", dict)
+        ends = "value, value" if item.test else "dict(zip(value, copies)), dict(zip(value, plains))"
+        return self._container(dict, checks, "value.values()", item, ends)
 
-    def _container(self, cls: type, body: list[str], items: str, item: _Part, copy: str) -> _Part:
+    def _container(self, cls: type, body: list[str], items: str, item: _Part, ends: str) -> _Part:
+        """`ends` is the expression for the copy and the plain data, from lists of the items'."""
         name = self.source.name()
-        if item.body:  # A call for each item would add a tenth to its time.
+        if item.test:
+            body += [f"copies = plains = [*{items}]", "patches = None", "for item in copies:"]
+            body.append(f"    {unless(item.test)}")
+        elif item.body:  # A call for each item would add a tenth to its time.
             lines = [unless(f"type(value) is {self.source.name(item.cls)}"), *item.body]
-            lines += ["if patches: found[str(len(copies))] = patches", "copies.append(copy)"]
-            body += ["whole, copies, found = value, [], {}", f"for value in {items}:"]
-            body += [*(f"    {line}" for line in lines), "value, patches = whole, found"]
-        else:
-            lines = [*_steps(item, "str(len(copies))"), "copies.append(item)"]
-            body += ["copies, patches = [], {}", f"for item in {items}:"]
+            lines += ["if patches: found[str(len(copies))] = patches"]
+            lines += ["copies.append(copy)", "rows.append(plains)"]
+            body += ["whole, copies, rows, found = value, [], [], {}", f"for value in {items}:"]
             body += [f"    {line}" for line in lines]
-        self.source.define(name, cls, [*body, f"return {copy}, patches and {{'items': patches}}"])
+            body.append("value, plains, patches = whole, rows, found")
+        else:
+            lines = _steps(item, "str(len(copies))")
+            lines += ["copies.append(item)", "plains.append(plain)"]
+            body += ["copies, plains, patches = [], [], {}", f"for item in {items}:"]
+            body += [f"    {line}" for line in lines]
+        self.source.define(name, cls, [*body, f"return {ends}, patches and {{'items': patches}}"])
         return _Part(f"{name}(item, depth)", cls)
 
     # ------------------------------------------------------------ unions
@@ -268,7 +281,7 @@ class _Builder:
         inner = self.part(node["schema"], config)
         if inner.test:
             return _immutable(f"item is None or {inner.test}", None)
-        return _Part(f"((None, None) if item is None else {inner.pair})")
+        return _Part(f"((None, None, None) if item is None else {inner.triple})")
 
     def _union(self, node: _Node, config: _Node) -> _Part:
         choices = [item[0] if class_of(item) is tuple else item for item in node["choices"]]
@@ -294,7 +307,7 @@ class _Builder:
         return self._by_class(list(members.values()))
 
     def _by_class(self, members: list[_Part]) -> _Part:
-        cases = (f"{m.pair} if type(item) is {self.source.name(m.cls)} else " for m in members)
+        cases = (f"{m.triple} if type(item) is {self.source.name(m.cls)} else " for m in members)
         return _Part(f"({''.join(cases)}give_up())")
 
     # ------------------------------------------------------------ classes
@@ -319,14 +332,7 @@ class _Builder:
         part = _Part(f"{function}(item, depth)", cls, tags=tags)
         self._classes[id(node)] = part
         items = {n: self._field(field, fields[n]["schema"], config) for n, field in nodes.items()}
-        body = ["fields, patches = value.__dict__.copy(), {}"]
-        body.append(unless(f"[*fields] == {self.source.name([*fields])}"))
-        for name, item in items.items():
-            body += _steps_at(f"fields[{name!r}]", item, name)
-        body += [
-            "if patches: patches = {'fields': patches}",
-            f"copy = new({self.source.name(cls)})",
-        ]
+        body = self._fields(items, keys)
         extra = inner.get("extra_behavior") or config.get("extra_fields_behavior")
         if is_model:
             require(list(fields) == list(cls.model_fields) and not cls.model_config.get("table"))
@@ -335,20 +341,34 @@ class _Builder:
             require(list(fields) == list(cls.__dataclass_fields__) and extra != "allow")
             require(not slots_of(cls, tuple(fields)))
             require(not any(isdatadescriptor(getattr_static(cls, name, None)) for name in fields))
-            self.is_direct &= not any(name.startswith("_") for name in fields)
-            body.append("copy.__dict__.update(fields)")
-        self.source.define(function, cls, [*body, "return copy, patches"])
+            body.append(f"copy = new({self.source.name(cls)}); copy.__dict__.update(fields)")
+        self.source.define(function, cls, [*body, "return copy, plains, patches"])
         if all(item.test for item in items.values()):
             part = self._classes[id(node)] = part._replace(body=body)
         return part
+
+    def _fields(self, items: dict[str, _Part], keys: _Node) -> list[str]:
+        """Return the lines that set `fields`, `plains` and `patches` from the `__dict__`."""
+        is_flat = all(item.test for item in items.values())
+        body = ["fields = value.__dict__.copy()"]
+        body.append(unless(f"[*fields] == {self.source.name([*items])}"))
+        body.append(f"plains, patches = {'fields, None' if is_flat else 'fields.copy(), {}'}")
+        for name, item in items.items():
+            body += _steps_at(f"fields[{name!r}]", f"plains[{name!r}]", item, name)
+        if [*keys.values()] != [*keys]:
+            members = (f"{key!r}: plains[{name!r}]" for name, key in keys.items())
+            body.append(f"plains = {{{', '.join(members)}}}")
+        return body if is_flat else [*body, "if patches: patches = {'fields': patches}"]
 
     def _field(self, node: _Node, outer: _Node, config: _Node) -> _Part:
         part = self.part(node, config)
         if part.cls is not float or type(outer.get("default")) is not int:
             return part
-        self.is_direct = False  # In `price: float = 0`, the default stays an int.
+        # In `price: float = 0`, the default stays an int.
         is_small_int = "type(item) is int and abs(item) < 2**53"
-        return _Part(f"((item, {{'value': item}}) if {is_small_int} else {part.pair})")
+        return _Part(
+            f"((item, float(item), {{'value': item}}) if {is_small_int} else {part.triple})"
+        )
 
     def _json_keys(self, fields: _Node, config: _Node) -> _Node:
         """Return the key of each field. The reader must find each field under its own key."""
@@ -369,35 +389,47 @@ class _Builder:
         name = self.source.name
         body = ["extra, given = value.__pydantic_extra__, value.__pydantic_fields_set__.copy()"]
         body.append(unless("type(given) is set and value.__pydantic_private__ is None"))
+        known = name({*fields})
         if allows_extra:
-            self.is_direct = False
             taken = name({*fields, *(field.get("validation_alias") for field in fields.values())})
-            body.append(unless(f"type(extra) is dict and {taken}.isdisjoint(extra)"))
-            body += ["extra = copy_json(extra, depth)", f"known = {name({*fields})}.union(extra)"]
+            body += ["extra = copy_dict(extra, depth)"]
+            body += [unless(f"{taken}.isdisjoint(extra)"), "plains = plains | extra"]
+            body.append(f"known = {known}.union(extra)")
+            known = "known"
         else:
-            body += [unless("extra is None"), f"known = {name({*fields})}"]
-        body.append("if given != known: patches['set'] = sorted(given); given &= known")
-        setters = (self.source.name(getattr_static(cls, slot).__set__) for slot in MODEL_STATE)
-        states = ("fields", "given", "extra", "None")
-        return body + [f"{put}(copy, {state})" for put, state in zip(setters, states, strict=True)]
+            body.append(unless("extra is None"))
+        body += [
+            f"if given != {known}:",
+            "    patches = patches or {}; patches['set'] = sorted(given)",
+            f"    if not given < {known}: given &= {known}",
+            "if COPIES:",
+            f"    copy = new({name(cls)})",
+        ]
+        # Assigning `__class__` to a filled object would be slower, since it raises an audit event.
+        setters = (name(getattr_static(cls, slot).__set__) for slot in MODEL_STATE)
+        states = zip(setters, ("fields", "given", "extra", "None"), strict=True)
+        return [
+            *body,
+            *(f"    {put}(copy, {state})" for put, state in states),
+            "else: copy = value",
+        ]
 
 
 def _immutable(test: str, cls: Any) -> _Part:
     test = test.removesuffix(" and True")
-    return _Part(f"((item, None) if {test} else give_up())", cls, test)
+    return _Part(f"((item, item, None) if {test} else give_up())", cls, test)
 
 
 def _steps(part: _Part, key: str) -> list[str]:
-    """Return the lines that replace `item` with its copy, and add its patch under a key."""
+    """Return the lines that set `item` to its copy and `plain`, and add its patch under a key."""
+    return [f"item, plain, patch = {part.triple}", f"if patch: patches[{key}] = patch"]
+
+
+def _steps_at(place: str, plain_place: str, part: _Part, key: str) -> list[str]:
+    """Return the lines that do the same for an item of two shallow copies."""
     if part.test:
-        return [unless(part.test)]
-    return [f"item, patch = {part.pair}", f"if patch: patches[{key}] = patch"]
-
-
-def _steps_at(place: str, part: _Part, key: str) -> list[str]:
-    """Return the lines that do the same for an item of a shallow copy."""
-    store = [] if part.test else [f"{place} = item"]
-    return [f"item = {place}", *_steps(part, repr(key)), *store]
+        return [f"item = {place}", unless(part.test)]
+    return [f"item = {place}", *_steps(part, repr(key)), f"{place}, {plain_place} = item, plain"]
 
 
 def _is_key(cls: Any) -> bool:
@@ -412,12 +444,12 @@ class _Datetimes:
         core = import_module("pydantic_core")
         self._validate = core.SchemaValidator({"type": "datetime"}).validate_json
         example = datetime(1, 2, 3, microsecond=1000, tzinfo=UTC)
-        self.is_direct = core.to_json(example) == write(example)
+        require(core.to_json(example) == write(example))
         self._own_zone = class_of(self._validate(write(example)).tzinfo)
         self._zones = (self._own_zone, timezone, zone_info_class())
 
-    def copy_and_patch(self, moment: Any) -> tuple[datetime, Patch | None]:
-        """Return the copy and the patch of a datetime. Raises if it is not simple."""
+    def triple(self, moment: Any) -> tuple[datetime, datetime, Patch | None]:
+        """Return the copy, the plain data and the patch of a simple datetime, or raise."""
         zone = moment.tzinfo
         if type(moment) is not datetime or type(zone) not in self._zones:
             raise NotSimple
@@ -425,11 +457,11 @@ class _Datetimes:
         if offset.seconds % 60 or offset.microseconds:
             raise NotSimple
         if type(zone) is self._own_zone and not moment.fold:
-            return moment, None
+            return moment, moment, None
         if not zone_details(moment):
-            return self._validate(write(moment)), None
+            return self._validate(write(moment)), moment, None
         patch = replacement(moment)
-        return ANY.lift(msgspec.json.decode(write(patch["value"]))), patch
+        return ANY.lift(msgspec.json.decode(write(patch["value"]))), moment, patch
 
 
 _datetimes = cache(_Datetimes)

@@ -9,14 +9,13 @@ read the value. Below that level it refuses the differences that `==` finds. For
 
 import math
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum
 from functools import cached_property
 from importlib import import_module
 from itertools import product
-from operator import attrgetter
 from typing import Any, Literal, cast, get_args, get_origin
 
 import msgspec
@@ -56,16 +55,12 @@ from fusee.values.codec.validators import (
 )
 lazy from fusee.values.codec.model_snapshots import SimpleSchema, analyse
 
-_write_fields = msgspec.json.Encoder(enc_hook=attrgetter("__dict__")).encode
-"""Return the JSON of a simple value whose schema `is_direct`. It is twice as fast as a dump."""
 _FORMS = ("json", "names", "python")
 """The forms that a writer tries, in order. Only the first exists below format level 3.
 
 "json" is pydantic's usual JSON. "names" uses field names, for models that do not read the aliases
 they write. "python" is the dump in Python mode with tags, for what JSON cannot hold, such as bytes.
 """
-_REPLACEMENT = "\N{REPLACEMENT CHARACTER}".encode()
-"""Pydantic writes this for a lone surrogate in a key, so two keys may have become one."""
 _split_tag = msgspec.json.Decoder(dict[str, tuple[str, msgspec.Raw, dict[str, Any]]]).decode
 REASONS_MAX = 5
 """How many of a value's invalid fields an error names."""
@@ -122,28 +117,25 @@ class PydanticPlan(Plan):
             node["type"] in ("set", "frozenset") for node in self.schema_nodes()
         )
 
-    def snapshot(self, value: Any) -> tuple[Any, Any]:
-        """Return the lowered value and its copy. Raises if the schema or value is not simple."""
+    def snapshot(self, copies: bool) -> Callable[[Any], tuple[Any, Any]]:
+        """Return the function that lowers and copies a simple value. Raises `NotSimple`."""
         simple, reader = self.simple, self._readers[0]
         if simple is None or (simple.has_validators and reader != NO_VALIDATORS):
             raise NotSimple
-        copy, patch = simple.copy_and_patch(value)
-        if simple.is_direct:
-            data = _write_fields(copy)
-        elif simple.has_sets:
-            data = self._write(copy, "json")
-        else:
-            data = write(self._dump(copy, "json", by_alias=self.by_alias))
-        if may_have_tag(data):  # The user's data may look like one.
-            raise NotSimple
-        if not simple.is_direct and _REPLACEMENT in data and WRITER.rules.stores_ordinary_values:
-            raise NotSimple
-        return _stored(data, patch or {}, "json", reader), copy
+        walk = simple.function(copies)
+
+        def take(value: Any) -> tuple[Any, Any]:
+            copy, plain, patch = walk(value)
+            if may_have_tag(data := write(plain)):  # The user's data may look like one.
+                raise NotSimple
+            return _stored(data, patch or {}, "json", reader), copy
+
+        return take
 
     def lower(self, value: Any) -> Any:
         if self.simple:
             with suppress(Exception):  # The general path stores the value, or names the fault.
-                return self.snapshot(value)[0]
+                return self.snapshot(copies=False)(value)[0]
         return self._lower_by_reading(value)
 
     def _lower_by_reading(self, value: Any) -> Any:

@@ -32,7 +32,16 @@ from fusee.values.codec.scalars import (
     is_detached,
     write,
 )
-from fusee.values.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, give_up, require, unless
+from fusee.values.codec.source import (
+    COPY_ANY,
+    IS_FLOAT,
+    IS_INT,
+    NotSimple,
+    Source,
+    give_up,
+    require,
+    unless,
+)
 from fusee.values.codec.tags import AnyPlan
 lazy from fusee.values.codec.model_snapshots import have_distinct_tags
 
@@ -47,8 +56,9 @@ class Snapshotter:
         """With `skips_validators`, an attrs class is simple even if it has validators."""
         self._plan = plan
         self._skips_validators = skips_validators
-        self._is_built = self._has_models = False
-        self._take: _Take | None = None
+        self._has_models = False
+        self._takes: dict[bool, _Take | None] = {}
+        """The function for each value of `copies`. None means that the plan is not simple."""
 
     def take(self, value: Any, copies: bool = True) -> tuple[bytes, Any] | None:
         """Return the JSON and the copy of a simple value, and None for any other.
@@ -59,12 +69,12 @@ class Snapshotter:
         if not WRITER.rules.stores_exact_values:
             return None
         try:
-            if not self._is_built:  # Not earlier, because many codecs never write a value.
-                self._is_built, self._has_models = True, _has_models(self._plan)
-                self._take = _build(self._plan, skips_validators=self._skips_validators)
-            if self._take is None:
+            if copies not in self._takes:  # Not earlier, because many codecs never write a value.
+                self._takes[copies], self._has_models = None, _has_models(self._plan)
+                self._takes[copies] = _build(self._plan, copies, self._skips_validators)
+            if (take := self._takes[copies]) is None:
                 return None
-            lowered, copy = self._take(value)
+            lowered, copy = take(value)
             data = write(lowered)
         except Exception:
             return None
@@ -76,58 +86,57 @@ def _has_models(plan: Plan) -> bool:
     return any(isinstance(node, ModelPlan) for node in reachable(plan))
 
 
-def _build(plan: Plan, *, skips_validators: bool = False) -> _Take:
+def _build(plan: Plan, copies: bool, skips_validators: bool = False) -> _Take:
     """Return the function of a simple plan. Raises `NotSimple`."""
     require(not (plan.constrained or plan.hooked))
     if isinstance(plan, ModelPlan):
-        require(plan.simple)
-        return plan.snapshot
+        return plan.snapshot(copies)
     if not _has_models(plan):
         builder = _Builder(skips_validators=skips_validators)
         copy = builder.copy(plan)
-        return builder.source.compile(f"(copy := {copy}), copy")
+        return builder.source.compile(f"(copy := {copy}), copy", copies=copies)
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
-        return _list_of_models(plan)
+        return _list_of_models(plan, copies)
     if type(plan) is DictPlan and plan.key_type is None:
-        return _dict_of_models(plan)
+        return _dict_of_models(plan, copies)
     if isinstance(plan, UnionPlan):
-        return _union_of_models(plan)
+        return _union_of_models(plan, copies)
     raise NotSimple
 
 
-def _list_of_models(plan: ListPlan) -> _Take:
-    take_item = _build(plan.item)
+def _list_of_models(plan: ListPlan, copies: bool) -> _Take:
+    take_item = _build(plan.item, copies)
 
     def take(value: Any) -> tuple[Any, Any]:
         require(type(value) in plan.accepted)
-        lowered, copies = zip(*map(take_item, value), strict=True) if value else ((), ())
-        return lowered, plan.base(copies)
+        lowered, items = zip(*map(take_item, value), strict=True) if value else ((), ())
+        return lowered, plan.base(items)
 
     return take
 
 
-def _dict_of_models(plan: DictPlan) -> _Take:
-    take_values = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)))
+def _dict_of_models(plan: DictPlan, copies: bool) -> _Take:
+    take_values = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)), copies)
 
     def take(value: Any) -> tuple[Any, Any]:
         keys = [*value] if class_of(value) is dict else give_up()
         require({*map(type, keys)} <= {str} and KEY not in keys)
-        lowered, copies = take_values([*value.values()])
-        return dict(zip(keys, lowered, strict=True)), dict(zip(keys, copies, strict=True))
+        lowered, items = take_values([*value.values()])
+        return dict(zip(keys, lowered, strict=True)), dict(zip(keys, items, strict=True))
 
     return take
 
 
-def _union_of_models(plan: UnionPlan) -> _Take:
+def _union_of_models(plan: UnionPlan, copies: bool) -> _Take:
     by_class: dict[type, _Take] = {}
     for member in plan.members:
         if isinstance(member, ModelPlan):
-            by_class[member.cls] = _build(member)
+            by_class[member.cls] = _build(member, copies)
         elif isinstance(member, ListPlan) and _has_models(member):
-            by_class[list] = _build(member)
+            by_class[list] = _build(member, copies)
         elif member.plain:
-            by_class |= dict.fromkeys(member.plain, _build(member))
+            by_class |= dict.fromkeys(member.plain, _build(member, copies))
     for one, other in combinations(plan.members, 2):
         if one.kinds & other.kinds:  # The reader takes the first member that can read the JSON.
             tags = (
@@ -159,7 +168,9 @@ class _Builder:
         if test := self._immutable(plan):
             return f"(item if {test} else give_up())"
         if isinstance(plan, AnyPlan):
-            return "(item if type(item) is str else copy_json(item, depth))"
+            return COPY_ANY
+        if function := _json_copier(plan):
+            return f"{function}(item, depth)"
         if isinstance(plan, (Scalar, EnumScalar)):
             require(not (isinstance(plan, EnumScalar) and plan.is_numbered))
             reread = f"{name(_reread)}({name(plan)}, item)"
@@ -202,6 +213,10 @@ class _Builder:
     def _container(self, plan: Plan) -> tuple[type, list[str]]:
         """Return the class of a container, and the statements that return its copy."""
         name = self.source.name
+        is_list = isinstance(plan, ListPlan) and plan.base is list
+        if is_list and _json_copier(*plan.children()) == "copy_dict":
+            body = ["copy = copy_list(value, depth - 1)", unless("{*map(type, copy)} <= {dict}")]
+            return list, [*body, "return copy"]
         if isinstance(plan, ListPlan):
             items = f"[{self.copy(plan.item)} for item in value]"
             if body := self._loop_over_flat_objects(plan.item):
@@ -261,14 +276,29 @@ class _Builder:
             body = [f"copy = new({name(cls)})"]
         else:
             require(not any(map(isdatadescriptor, declared)))
-            read, store = "state[{0!r}]", "fields[{0!r}] = {1}"
-            body = [f"copy = new({name(cls)})", "state, fields = value.__dict__, copy.__dict__"]
+            read, store = "state[{0!r}]", "if COPIES: fields[{0!r}] = {1}"
+            body = ["copy, state = value, value.__dict__"]
+            body.append(f"if COPIES: copy = new({name(cls)}); fields = copy.__dict__")
             body.append(unless(f"len(state) == {len(plan.names)}"))
             if hasattr(plan.cls, "__attrs_attrs__"):  # msgspec follows the order of `__dict__`.
                 body.append(unless(f"(*state,) == {plan.names!r}"))
         for field, inner in zip(plan.names, plan.plans, strict=True):
-            body += [f"item = {read.format(field)}", store.format(field, self.copy(inner))]
+            body.append(f"item = {read.format(field)}")
+            require(not (inner.constrained or inner.hooked))
+            test = self._immutable(inner)
+            body.append(unless(test) if test else f"item = {self.copy(inner)}")
+            body.append(store.format(field, "item"))
         return [*body, f"copy = {name(cls)}(**fields)"] if isinstance(plan, StructPlan) else body
+
+
+def _json_copier(plan: Plan) -> str:
+    """Return the function for a dict or a list of values without annotation, or else ""."""
+    require(not any(inner.constrained or inner.hooked for inner in plan.children()))
+    if type(plan) is DictPlan and isinstance(plan.value, AnyPlan):
+        return "copy_dict" if plan.key.plain == {str} else ""
+    if isinstance(plan, ListPlan) and isinstance(plan.item, AnyPlan):
+        return "copy_list" if plan.base is list else ""
+    return ""
 
 
 def _reread(plan: Plan, value: Any) -> Any:
