@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from inspect import getattr_static, isdatadescriptor
 from itertools import combinations
@@ -108,7 +108,7 @@ def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
     except Exception:  # `NotSimple`, or a schema of an unknown shape
         return None
     tags = {} if builder.converts_input or builder.has_aliases else part.tags or {}
-    function = cache(lambda copies: builder.source.compile(part.triple, copies=copies))
+    function = cache(partial(builder.source.compile, part.triple))
     return SimpleSchema(function, builder.has_validators, tags)
 
 

@@ -94,7 +94,7 @@ def _build(plan: Plan, copies: bool, skips_validators: bool = False) -> _Take:
     if not _has_models(plan):
         builder = _Builder(skips_validators=skips_validators)
         copy = builder.copy(plan)
-        return builder.source.compile(f"(copy := {copy}), copy", copies=copies)
+        return builder.source.compile(f"(copy := {copy}), copy", copies)
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
         return _list_of_models(plan, copies)
@@ -295,7 +295,7 @@ def _json_copier(plan: Plan) -> str:
     """Return the function for a dict or a list of values without annotation, or else ""."""
     require(not any(inner.constrained or inner.hooked for inner in plan.children()))
     if type(plan) is DictPlan and isinstance(plan.value, AnyPlan):
-        return "copy_dict" if plan.key.plain == {str} else ""
+        return "copy_dict" if [*plan.key.plain] == [str] else ""
     if isinstance(plan, ListPlan) and isinstance(plan.item, AnyPlan):
         return "copy_list" if plan.base is list else ""
     return ""

@@ -72,7 +72,7 @@ class Source:
         self._lines.append(f"def {name}(value, depth):")
         self._lines += [f"    {line}" for line in (check, "depth += 1", *body)]
 
-    def compile(self, expression: str, *, copies: bool = True) -> Callable[[Any], Any]:
+    def compile(self, expression: str, copies: bool) -> Callable[[Any], Any]:
         """Return the function that evaluates an expression for its argument."""
         lines = [*self._lines, f"def snapshot(item, depth=0): return {expression}"]
         text = re.sub(r"(?m)^( *)if COPIES:", rf"\1if {copies}:", "\n".join(lines))
@@ -101,7 +101,7 @@ def copy_dict(value: Any, depth: int) -> dict[str, Any]:
     """Do the same for a value that must be a dict. The commonest items cost no call."""
     if type(value) is not dict or depth >= _DEPTH_MAX:
         raise NotSimple
-    copy: dict[Any, Any] = value.copy()
+    copy: dict[Any, Any] = value.copy()  # pyright: ignore[reportUnknownVariableType]
     for key, item in copy.items():
         if type(key) is not str:
             raise NotSimple
@@ -121,7 +121,7 @@ def copy_list(value: Any, depth: int) -> list[Any]:
     if type(value) is not list or depth >= _DEPTH_MAX:
         raise NotSimple
     depth += 1
-    items: list[Any] = value.copy()
+    items: Any = value.copy()  # pyright: ignore[reportUnknownVariableType]
     if len(items) >= _BULK_MIN:
         if type(items[0]) is not dict and _are_scalars(items):
             return items
@@ -141,7 +141,7 @@ def _copy_rows(rows: list[Any]) -> list[Any] | None:
     """Return the copy of a list of dicts that hold only JSON's scalars, or else None."""
     if not _SCALARS.issuperset(map(type, rows[0].values())) or {*map(type, rows)} != {dict}:
         return None
-    rows = [*map(dict.copy, rows)]
+    rows = [row.copy() for row in rows]
     items = get_referents(*rows)  # It also has the keys of a dict, unless all are exactly `str`.
     width = len(rows[0]) or 1  # Any width gives the same result, but a column has few classes.
     columns = (items[start::width] for start in range(width))
