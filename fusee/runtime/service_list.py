@@ -11,6 +11,8 @@ lazy from pathlib import Path
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
+from fusee.io.host.clock import SystemClock
+from fusee.runtime.collector_service import CollectorService
 from fusee.runtime.deadlock_service import DeadlockService
 from fusee.runtime.late_imports import save_late_modules
 from fusee.runtime.service import Service
@@ -56,6 +58,8 @@ class ServiceList:
         self.store = next((one for one in own if isinstance(one, RunStoreService)), None)
         services = [WorkerProcessService(parts.runner), *own]
         clock = parts.environment.clock
+        if type(clock) is SystemClock:  # The simulator ends its engines without closing them.
+            services.append(CollectorService())
         guarded = parts.pump.guarded
         services.append(DeadlockService(parts.core, parts.scheduler, parts.loop, clock, guarded))
         if config.backup is not None:
