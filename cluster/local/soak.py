@@ -5,6 +5,9 @@
 Replica "a" starts runs with new IDs at a fixed rate, beside a schedule that fires every second.
 All these runs are deleted 20 s after their end. The soak compares two points of its second half,
 and exits with 1 if anything has grown by more than docs/run/operating.md allows. Linux only.
+
+An idle `fusee run --workers` runs beside them. Nothing disturbs any of these processes, so the soak
+also fails as soon as one has ended or was restarted.
 """
 
 from __future__ import annotations
@@ -29,6 +32,7 @@ from fusee.base.addresses import join_address
 
 RETENTION = "20s"
 SAMPLES = 10
+WORKERS = 4
 BYTES_PER_ID_MAX = 80
 BYTES_PER_SCHEDULED_RUN_MAX = 3_000
 OBJECTS_PER_RUN_MAX = 0.5
@@ -80,10 +84,24 @@ async def serve(directory: Path, group: dict[str, str], rate: float) -> None:
             started = due
 
 
+def check_running(child: Child) -> None:
+    """End the soak if a process has ended, or has restarted one of its workers."""
+    if not child.is_alive:
+        raise SystemExit(f"{child.log.stem} has ended:\n{child.last_words()}")
+    if "[worker-restarted]" in child.log.read_text(errors="replace"):
+        raise SystemExit(f"a healthy worker was restarted:\n{child.last_words(60)}")
+
+
+def supervisor_in(parent: Path) -> Child:
+    """Return a supervisor with idle workers, which is not started yet."""
+    words = "run", "cluster.local.soak:order", f"--workers={WORKERS}"
+    log, directory = parent / "supervisor.log", parent / "supervisor"
+    return Child("fusee.cli", *words, log=log, FUSEE_DIR=str(directory))
+
+
 def sample(child: Child, directory: Path) -> Sample:
     """Measure a running replica. Free pages of the store do not count, because they are reused."""
-    if not child.is_alive:
-        raise SystemExit(f"replica {directory.name} has ended:\n{child.last_words()}")
+    check_running(child)
     resident_pages = int(Path(f"/proc/{child.pid}/statm").read_text().split()[1])
     with closing(sqlite3.connect(f"file:{directory / 'runs.db'}?mode=ro", uri=True)) as store:
         store_bytes, deleted_ids = store.execute(
@@ -127,9 +145,12 @@ async def soak(parent: Path, minutes: float, rate: float) -> bool:
             child = Child("cluster.local.soak", *words, log=directory.with_suffix(".log"))
             children[directory] = await stack.enter_async_context(child)
             await child.start()
+        supervisor = await stack.enter_async_context(supervisor_in(parent))
+        await supervisor.start()
         print("minute  replica  resident KiB    objects  store KiB  deleted IDs")
         for number in range(1, SAMPLES + 1):
             await asyncio.sleep(minutes * 60 / SAMPLES)
+            check_running(supervisor)
             for directory, child in children.items():
                 now = sample(child, directory)
                 samples[directory.name].append(now)

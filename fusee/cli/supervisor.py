@@ -120,19 +120,24 @@ class _Worker:
 
         A debugger may pause all threads, so a process that has one may be silent. Waits are counted
         instead of time, because the supervisor may be suspended together with its workers.
+
+        It reads only between the waits, because a read that a timeout cancels may lose its bytes.
         """
-        loop, missed, last = asyncio.get_running_loop(), 0, _ALIVE
-        while missed * SIGN_S < silent_s and self.process.returncode is None:
-            try:
-                async with asyncio.timeout(SIGN_S):
-                    last, missed = (await loop.sock_recv(self.channel, 4096))[-1:], 0
-            except TimeoutError:
-                missed += last != _DEBUGGED
-            except OSError:
-                return False
-            if not last:
-                return False
-        return self.process.returncode is None
+        exited, missed, last = asyncio.create_task(self.process.wait()), 0, _ALIVE
+        try:
+            while missed * SIGN_S < silent_s:
+                await asyncio.wait((exited,), timeout=SIGN_S)
+                try:
+                    last, missed = self.channel.recv(4096)[-1:], 0
+                except BlockingIOError:
+                    missed += last != _DEBUGGED
+                except OSError:
+                    return False
+                if exited.done() or not last:
+                    return False
+            return True
+        finally:
+            exited.cancel()
 
     def send(self) -> None:
         with suppress(OSError):  # The process has exited.

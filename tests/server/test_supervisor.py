@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
 import signal
+import socket
 import subprocess
+import time
 from contextlib import ExitStack
 
 import pytest
+import uvloop
 from click.testing import CliRunner
 
 from cluster.lab.load import request
 from cluster.local.ports import free_port_range, free_ports
 from fusee import Engine
+from fusee.cli import supervisor
 from fusee.cli.main import cli
 from fusee.cli.supervisor import restart_delay_s
 from fusee.io.net.dev_certificates import Authority
@@ -43,6 +48,32 @@ def test_the_delay_of_restarts_doubles_up_to_a_bound_and_is_reset_by_a_stable_wo
     assert delays[1:4] == [0.1, 0.2, 0.4]
     assert delays[-2:] == [30, 30]
     assert restart_delay_s(30, lived_s=60) == 0.1
+
+
+@pytest.mark.parametrize("run_loop", [uvloop.run, asyncio.run], ids=["uvloop", "asyncio"])
+def test_a_sign_of_life_that_arrives_together_with_the_timeout_counts(run_loop, monkeypatch):
+    monkeypatch.setattr(supervisor, "SIGN_S", 0.01)
+
+    async def main():
+        ours, theirs = socket.socketpair()
+        ours.setblocking(False)
+        process = await asyncio.create_subprocess_exec("sleep", "600")
+        watching = asyncio.create_task(supervisor._Worker(process, ours).falls_silent(0.1))
+        try:
+            for _ in range(30):
+                for _ in range(5):  # The supervisor begins its next wait.
+                    await asyncio.sleep(0)
+                theirs.send(b".")
+                time.sleep(0.012)  # noqa: ASYNC251  # One iteration finds both events.
+            assert not watching.done()
+            assert await watching
+        finally:
+            process.kill()
+            await process.wait()
+            ours.close()
+            theirs.close()
+
+    run_loop(main())
 
 
 @pytest.mark.parametrize(
