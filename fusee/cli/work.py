@@ -7,6 +7,7 @@ import signal
 import sys
 import threading
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Literal
@@ -31,7 +32,7 @@ from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import StepSpec, pool_steps_in
 from fusee.step_worker.api import StepApi, tls_context
-from fusee.step_worker.http_worker import DRAIN_S, HttpWorker
+from fusee.step_worker.http_worker import DRAIN_S, HttpWorker, renew_over_http
 from fusee.step_worker.hung import KILL_AFTER_S
 from fusee.telemetry.export import exporting
 
@@ -134,7 +135,9 @@ def work(
     if ready_file is not None:
         ready_file = ready_file.absolute()  # The application may change the working directory.
         _remove_ready_file(ready_file)
-    api = StepApi(urls, _token_in(token_file), tls_context(ca_file, cert_file))
+    token, files = _token_in(token_file), [one and one.absolute() for one in (ca_file, cert_file)]
+    api = StepApi(urls, token, tls_context(*files))
+    routes = [partial(renew_over_http, token, files[0], files[1], url) for url in urls]
     steps, chain = _steps_of(modules, pools), chain_of(load_interceptors(interceptors))
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
     ends: SimpleQueue[Exception | Literal["hung"] | None] = SimpleQueue()
@@ -173,6 +176,7 @@ def work(
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
             settings=config,
+            routes=routes,
         )
         end = ends.get()
         worker.close_thread(drain_s)

@@ -34,6 +34,7 @@ class ServedPools:
             is_drained=None if backend.status() is None else backend.is_drained,
             is_unchecked=lambda: check is not None and bool(rank_of(check.verdict)),
             on_bug=backend.node.stop,
+            routes=backend.routes,
         )
         self._workers: list[ServedWorker] = []
         self._count = 0

@@ -51,6 +51,7 @@ class ServerBackend:
         self._services = services
         self.table = inner.table
         self.seal_delay_s = inner.seal_delay_s
+        self.routes = inner.routes
         self.reports = inner.reports
         level = inner.node.format_level
         if isinstance(inner, StandaloneBackend) and level < NEWEST_LEVEL:

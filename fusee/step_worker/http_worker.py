@@ -8,8 +8,10 @@ import asyncio
 import os
 import socket
 import threading
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import closing
 from typing import Any
+lazy from pathlib import Path
 
 import msgspec
 from msgspec import Raw
@@ -19,7 +21,7 @@ from fusee.base.errors import PayloadError
 from fusee.io.host.environment import Environment
 from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.sdk.step import StepSpec
-from fusee.step_worker.api import PAUSE_S_MIN, StepApi
+from fusee.step_worker.api import PAUSE_S_MIN, StepApi, tls_context
 from fusee.step_worker.functions import Functions
 from fusee.step_worker.hung import HungFunctions, Watched
 from fusee.step_worker.process_steps import ProcessSteps
@@ -28,6 +30,7 @@ from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.executor.process_pool import ProcessPool, ProcessSettings
 lazy from fusee.record.encryption.cipher import Cipher
 lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.step_worker.renewer_process import Route
 lazy from fusee.step_worker.serving import RunForeign
 lazy from fusee.step_worker.worker_job import WorkerJob
 
@@ -61,6 +64,7 @@ class HttpWorker(StepWorker):
         on_hung: Callable[[], None] = lambda: None,
         kill_after_s: float | None = None,
         settings: ProcessSettings | None = None,
+        routes: Sequence[Route] = (),
     ) -> None:
         install_value_diagnostics()
         specs = [step for step in steps.values() if isinstance(step, StepSpec)]
@@ -78,7 +82,8 @@ class HttpWorker(StepWorker):
         )
         functions.on_abandoned = lambda calls: self._wake(lambda: self._watch_abandoned(calls))
         name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
-        super().__init__(name, slots, loop, functions, cipher, on_failure)
+        routes = () if all(spec.in_process for spec in specs) else routes
+        super().__init__(name, slots, loop, functions, cipher, on_failure, routes)
         self._steps = steps
         self._pools = sorted({pool for pool, _ in steps})
         self._names = sorted({name for _, name in steps})
@@ -219,6 +224,14 @@ class HttpWorker(StepWorker):
                 self._is_closing = True
                 self._on_hung()
             await asyncio.sleep(hung.period_s)
+
+
+async def renew_over_http(
+    token: str, ca_file: Path | None, cert_file: Path | None, url: str, poll: StepPoll
+) -> None:
+    """Send a poll until it is answered; in the renewer (RP-31)."""
+    with closing(StepApi([url], token, tls_context(ca_file, cert_file))) as api:
+        await api.post(*_request_of(poll, has_key=True))
 
 
 def _request_of(poll: StepPoll, *, has_key: bool) -> tuple[str, dict[str, Any]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
 from fusee.api.requests import FOR_POOLS, Caller, PollStepsRequest
@@ -18,6 +18,7 @@ lazy from fusee.executor.process_pool import ProcessPool
 lazy from fusee.io.host.environment import Environment
 lazy from fusee.record.encryption.cipher import Cipher
 lazy from fusee.sdk.interceptors import InterceptorChain
+lazy from fusee.step_worker.renewer_process import Route
 lazy from fusee.step_worker.serving import Serving
 lazy from fusee.step_worker.worker_job import WorkerJob
 
@@ -43,6 +44,8 @@ class ServingEngine(NamedTuple):
     is_unchecked: Callable[[], bool]
     """Returns whether its deploy check has not passed."""
     on_bug: Callable[[BaseException], None]
+    routes: Sequence[Route]
+    """How another process reaches the broker. Empty if that is always in this process."""
 
 
 class ServedWorker(StepWorker):
@@ -65,7 +68,10 @@ class ServedWorker(StepWorker):
             processes=processes,
         )
         name = engine.environment.entropy(16).hex()
-        super().__init__(name, serving.slots, engine.loop, functions, engine.cipher, engine.on_bug)
+        routes = () if all(spec.in_process for spec in serving.specs) else engine.routes
+        super().__init__(
+            name, serving.slots, engine.loop, functions, engine.cipher, engine.on_bug, routes
+        )
         self._engine = engine
         self._steps = serving.steps
         self._pools, self._names = list(dict.fromkeys(serving.pools)), sorted(serving.steps)

@@ -12,7 +12,7 @@ All tasks run on one loop. A subclass carries the requests: `ServedWorker` withi
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
@@ -26,9 +26,11 @@ from fusee.io.host.wakeup import wake_loop
 from fusee.step_worker.functions import Functions, Interrupted
 from fusee.step_worker.items import ItemSender
 from fusee.step_worker.job import outcome_of, unrecorded, with_items
+from fusee.step_worker.renewer import Renewer
 from fusee.step_worker.worker_job import WorkerJob
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.record.encryption.cipher import Cipher
+lazy from fusee.step_worker.renewer_process import Route
 
 LOGGER = logger("fusee.work")
 RETRY_S = 0.25
@@ -50,13 +52,19 @@ class StepWorker(ABC):
         functions: Functions,
         cipher: Cipher | None,
         on_failure: Callable[[BaseException], None],
+        routes: Sequence[Route],
     ) -> None:
-        """`on_failure` gets the error of a task, after which the worker cannot go on."""
+        """`on_failure` gets the error of a task, after which the worker cannot go on.
+
+        With `routes`, a renewer keeps the leases while a function keeps the interpreter lock.
+        """
         self._name = name
         self._loop = loop
         self._wake = wake_loop(loop)
         self._functions = functions
         self._processes = functions.processes
+        self._renewer = Renewer(name, routes) if routes else None
+        self._lease_s = 0.0
         self._cipher = cipher
         self._on_failure = on_failure
         self._free = slots
@@ -166,6 +174,8 @@ class StepWorker(ABC):
         for task in list(self._tasks):
             task.cancel()
         self._functions.close()
+        if self._renewer is not None:
+            self._renewer.close()
 
     # ------------------------------------------------------------ requests
 
@@ -186,6 +196,7 @@ class StepWorker(ABC):
         """Send a request, and stop the attempts that its answer names."""
         processes = self._processes
         reply = await (self._send(poll) if processes is None else processes.ask(poll, self._send))
+        self._lease_s = reply.lease_s
         for token in reply.stop:
             if (job := self._jobs.get(token)) is not None:
                 job.is_over |= token in reply.ended
@@ -247,6 +258,8 @@ class StepWorker(ABC):
         self._has_jobs.set()
         if self._processes is not None:
             self._processes.take(job)
+        if self._renewer is not None:
+            self._renewer.add(token, self._lease_s)
         return job
 
     async def _fill_slot(self, job: WorkerJob) -> None:
@@ -258,6 +271,8 @@ class StepWorker(ABC):
                 calls = []
             finally:
                 del self._jobs[job.token]
+                if self._renewer is not None:
+                    self._renewer.remove(job.token)
                 self._has_fewer_jobs.set()
                 if not self._jobs:
                     self._has_jobs.clear()

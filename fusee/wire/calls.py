@@ -177,6 +177,8 @@ class StepPoll(CallStruct, frozen=True):
     """The step worker wants its waiting polls to be answered now."""
     is_unchecked: bool = False
     """Its process has not passed its deploy check (RP-20)."""
+    is_stalled: bool = False
+    """Its process keeps the interpreter lock, and its renewer sends this (RP-31)."""
 
 
 class StepPollReply(CallStruct, frozen=True):

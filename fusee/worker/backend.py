@@ -3,7 +3,7 @@
 import asyncio
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from fusee.worker.connection_check import ConnectionCheck
 from fusee.worker.controller import WorkerController
 from fusee.worker.hang_monitor import HangMonitor
 from fusee.worker.link import ServerLink
+from fusee.worker.renewal import renew_at_server
 from fusee.worker.run_index import RemoteIndex
 from fusee.worker.sockets import SocketConnector
 lazy from fusee.base.clock import Clock
@@ -44,6 +45,7 @@ lazy from fusee.runtime.config import EngineConfig
 lazy from fusee.runtime.lifecycle import OpenBackend
 lazy from fusee.runtime.parts import EngineParts
 lazy from fusee.sdk.registry import Registry
+lazy from fusee.step_worker.renewer_process import Route
 lazy from fusee.worker.transport import Connector
 
 
@@ -72,6 +74,7 @@ def worker_opener(
         opening,
         cipher=cipher,
         is_tcp=not url.is_unix,
+        routes=[partial(renew_at_server, url, config.worker, at) for at in url.addresses],
     )
 
 
@@ -86,6 +89,7 @@ async def open_worker_backend(
     *,
     cipher: Cipher | None = None,
     is_tcp: bool = False,
+    routes: Sequence[Route] = (),
 ) -> WorkerBackend:
     """Try to reach a server, and return the backend of a worker, or without workflows a client.
 
@@ -103,7 +107,9 @@ async def open_worker_backend(
     opening.server_trouble = lambda: link.trouble
     await link.open(waits=config.wait == "ready")
     opening.group_id = link.group_id
-    return WorkerBackend(link, hello, opening)
+    backend = WorkerBackend(link, hello, opening)
+    backend.routes = routes
+    return backend
 
 
 def _hello_of(registry: Registry, config: EngineConfig, environment: Environment) -> WorkerHello:
@@ -134,6 +140,7 @@ class WorkerBackend:
     yield_gil: Callable[[], None] | None = None
     directory: Directory | None = None
     device: Device | None = None
+    routes: Sequence[Route] = ()
 
     def __init__(self, link: ServerLink, hello: WorkerHello, opening: OpenProgress) -> None:
         self.kind = BackendKind.WORKER if hello.takes_shards else BackendKind.CLIENT

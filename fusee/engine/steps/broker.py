@@ -390,6 +390,8 @@ class Broker:
             lease = self._begin_lease(attempt, token, poll.asked.worker)
             self._update(attempt)
         lease.silent_ticks = 0
+        if poll.asked.is_stalled:  # That process may be the run's only owner, and return (RP-31).
+            attempt.orphan_ticks = 0
         if lease.is_stopping and token not in poll.stop:
             poll.stop.append(token)
             poll.has_news |= not lease.is_told

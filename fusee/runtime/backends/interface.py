@@ -5,7 +5,7 @@ store. It exists before the core does. Once the core exists, the backend creates
 which decides when runs execute here and where calls go.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import Enum, auto
 from typing import Protocol, runtime_checkable
 
@@ -24,6 +24,7 @@ lazy from fusee.replay.deploy_files import DeployFiles
 lazy from fusee.runtime.engine_node import EngineNode
 lazy from fusee.runtime.parts import EngineParts
 lazy from fusee.runtime.service import Service
+lazy from fusee.step_worker.renewer_process import Route
 lazy from fusee.vr.status import NodeStatus
 
 type GetDeployFiles = Callable[[], DeployFiles]
@@ -69,6 +70,11 @@ class Backend(Protocol):
     @property
     def archive_hold(self) -> ArchiveHold:
         """Keeps the log from being trimmed past what is archived."""
+        ...
+
+    @property
+    def routes(self) -> Sequence[Route]:
+        """How a renewer reaches the broker (RP-31). Empty if that is always in this process."""
         ...
 
     table: RunTable
