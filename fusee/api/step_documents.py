@@ -48,7 +48,7 @@ class StepCall(msgspec.Struct, omit_defaults=True):
     hosted: bool = False
     """Whether the workflow is in the program of a host, which may know the tags of an SDK."""
     may_hold: bool = False
-    """An earlier build may have accepted the input, so the outcome may have `undecodable`."""
+    """Always set. A step worker of the previous release sends `undecodable` only if it is."""
     workflow: str = ""
     """The name of the workflow that has called the step."""
 
@@ -104,7 +104,7 @@ class StepResult(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True)
     written: Annotated[int, Meta(ge=0)] | None = None
     """How many items the function has written. The outcome counts only if the run has them."""
     undecodable: bool | None = None
-    """The `failure` says why the input cannot be decoded. Only for a call with `may_hold`."""
+    """The function was not called, and the `failure` says why this step worker cannot (RP-21)."""
 
     def __post_init__(self) -> None:
         if self.failure is not None and payload_in(self.value):

@@ -142,6 +142,14 @@ class PoolUsage:
     running: int
     started: int
     """How many step workers have taken from this primary."""
+    processes: int = 0
+    slots: int = 0
+    """A process that serves several pools shares its slots among them."""
+    stuck: int = 0
+    """How many of the waiting attempts no process can run, for lack of code or for their input."""
+    stuck_s: float = 0.0
+    """For how long there have been such attempts."""
+    stuck_steps: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,7 +43,7 @@ class BrokerService:
 
     def usage(self) -> dict[str, PoolUsage]:
         """See `Broker.usage`."""
-        return self._broker.usage()
+        return self._broker.usage(self._lease_s / TICKS_PER_LEASE)
 
     def close(self) -> None:
         """Stop the timer, and give up the broker's permits."""

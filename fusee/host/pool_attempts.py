@@ -3,6 +3,7 @@
 from msgspec import Raw
 
 from fusee.api.step_documents import GIVEN_BACK
+from fusee.base.declined import StepDeclined
 from fusee.base.errors import FuseeError, PayloadError, StepCancelled
 from fusee.base.names import check_name
 from fusee.host.attempts import Attempts, value_of
@@ -35,7 +36,8 @@ async def run_in_program(attempts: Attempts, job: Job) -> bytes:
         return outcome_of(job, error=StepCancelled(text, not job.saw_stop))
     # After the drain, the program cannot tell whether the stop has cut its function short.
     job.saw_stop |= finish.partial or (job.is_closing and job.is_stop_requested)
-    job.is_undecodable = finish.undecodable
+    if finish.undecodable and finish.error is not None:
+        return outcome_of(job, error=StepDeclined(finish.error.message))
     try:
         return returned(job, codecs.value.encode(value_of(finish, codecs, job.name)))
     except PayloadError as error:

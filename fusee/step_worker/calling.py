@@ -7,13 +7,10 @@ from collections.abc import Awaitable
 from functools import partial
 from typing import Any
 
-import msgspec
-
-from fusee.api.plain_values import read_or_untag
 from fusee.base.errors import PayloadError, StepCancelled
 from fusee.sdk.current import CURRENT
+from fusee.step_worker.arguments import decode_arguments
 from fusee.step_worker.job import Job, raised, returned, unrecorded
-from fusee.values.codec.js_tags import for_python
 lazy from fusee.sdk.interceptors import InterceptorChain
 lazy from fusee.sdk.step import StepSpec
 
@@ -27,32 +24,12 @@ def enter(job: Job, *, is_traced: bool) -> None:
         context.attach(propagate.extract(job.call.trace))
 
 
-def decode_arguments(job: Job, spec: StepSpec) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """Return the arguments of a call. The input of a `remote_step` is the first argument."""
-    call = job.call
-    try:
-        if call.arguments:
-            arguments = bytes(call.arguments)
-        else:
-            first = next(iter(inspect.signature(spec.fn).parameters), None)
-            arguments = msgspec.json.encode({first: call.input} if first else {})
-        if call.hosted:
-            arguments = for_python(arguments)
-        spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
-        read = partial(spec.signature.decode_step_call, layout={}, is_input=True)
-        args, kwargs = read_or_untag(read, arguments)
-    except BaseException:
-        job.is_undecodable = True
-        raise
-    return args, kwargs
-
-
 def call_function(
     job: Job, spec: StepSpec, interceptors: InterceptorChain | None
 ) -> bytes | Awaitable[Any]:
     """Return the outcome of a function, or the awaitable that it has returned."""
     try:
-        args, kwargs = decode_arguments(job, spec)
+        args, kwargs = decode_arguments(job.call, spec)
         function = spec.fn
         if interceptors is not None:
             function = interceptors.around_step(function, is_async=spec.is_async)

@@ -16,16 +16,18 @@ lazy from pathlib import Path
 import msgspec
 from msgspec import Raw
 
-from fusee.api.step_documents import GIVEN_BACK, StepCall, is_encrypted
+from fusee.api.step_documents import is_encrypted
+from fusee.base.declined import StepDeclined
 from fusee.base.errors import PayloadError
 from fusee.io.host.environment import Environment
 from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.sdk.step import StepSpec
-from fusee.step_worker.api import PAUSE_S_MIN, StepApi, tls_context
+from fusee.step_worker.api import StepApi, tls_context
 from fusee.step_worker.functions import Functions
 from fusee.step_worker.hung import HungFunctions, Watched
+from fusee.step_worker.job import Job, outcome_of
 from fusee.step_worker.process_steps import ProcessSteps
-from fusee.step_worker.worker import LOGGER, StepWorker
+from fusee.step_worker.worker import StepWorker
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.executor.process_pool import ProcessPool, ProcessSettings
 lazy from fusee.record.encryption.cipher import Cipher
@@ -34,7 +36,6 @@ lazy from fusee.step_worker.renewer_process import Route
 lazy from fusee.step_worker.serving import RunForeign
 lazy from fusee.step_worker.worker_job import WorkerJob
 
-DECLINED_S = 10.0
 DRAIN_S = 10.0
 _read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 
@@ -87,8 +88,6 @@ class HttpWorker(StepWorker):
         self._steps = steps
         self._pools = sorted({pool for pool, _ in steps})
         self._names = sorted({name for _, name in steps})
-        self._declined: dict[str, float] = {}
-        """By name, until when polls leave out a step that came from another pool."""
         self._api = api
         self._slots = slots
         self._on_ready = on_ready
@@ -149,13 +148,8 @@ class HttpWorker(StepWorker):
         # With its pools, the answer to a renewal says whether attempts wait for a slot.
         if running and not (self._hung.is_watching and len(running) >= self._slots):
             return StepPoll(self._name, running=running)
-        names = self._names
-        if self._declined:  # A declined step is old, so it would keep others waiting.
-            now_s = self._loop.time()
-            wanted = [name for name in names if self._declined.get(name, now_s) <= now_s]
-            names = wanted or names  # An empty list would mean all.
         slots = 0 if self._is_closing or self._hung.is_pausing else slots
-        return StepPoll(self._name, self._pools, names, slots, running or [], report)
+        return StepPoll(self._name, self._pools, self._names, slots, running or [], report)
 
     async def _send(self, poll: StepPoll) -> StepPollReply:
         answer = await self._api.post(*_request_of(poll, has_key=self._cipher is not None))
@@ -171,16 +165,8 @@ class HttpWorker(StepWorker):
     # ------------------------------------------------------------ functions
 
     def _run(self, job: WorkerJob) -> Awaitable[bytes]:
-        step = self._steps.get((job.call.pool, job.name))
-        return self._decline(job.call) if step is None else self._functions.run(job, step)
-
-    async def _decline(self, call: StepCall) -> bytes:
-        """Give back a step that is in another pool here. A poll lists pools and names apart."""
-        text = "step '%s' is not in pool '%s' here, so it waits for a step worker that has it"
-        LOGGER.diagnose("step-not-in-pool", text, call.step, call.pool, subject=call.step)
-        self._declined[call.step] = self._loop.time() + DECLINED_S
-        await asyncio.sleep(PAUSE_S_MIN)  # A poll that is already waiting may get it again.
-        return GIVEN_BACK
+        step = self._steps.get((job.call.pool, job.name), _decline)
+        return self._functions.run(job, step)
 
     def _stop(self, job: WorkerJob, *, is_harmless: bool = False) -> None:
         job.request_stop("cancelled")
@@ -232,6 +218,12 @@ async def renew_over_http(
     """Send a poll until it is answered; in the renewer (RP-31)."""
     with closing(StepApi([url], token, tls_context(ca_file, cert_file))) as api:
         await api.post(*_request_of(poll, has_key=True))
+
+
+async def _decline(job: Job) -> bytes:
+    """Hand back a step that is in another pool here. A poll lists pools and names apart."""
+    text = f"it has the step '{job.name}' only in another pool than '{job.call.pool}'"
+    return outcome_of(job, error=StepDeclined(text))
 
 
 def _request_of(poll: StepPoll, *, has_key: bool) -> tuple[str, dict[str, Any]]:

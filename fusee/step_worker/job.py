@@ -22,6 +22,7 @@ from fusee.api.step_documents import (
     encrypted,
     is_encrypted,
 )
+from fusee.base.declined import StepDeclined
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
@@ -46,8 +47,6 @@ _read_call = msgspec.json.Decoder(StepCall).decode
 class Job(ObservedStep):
     """One attempt on this step worker, and what `current_step()` returns to its function."""
 
-    is_undecodable = False
-    """Whether the function was not called, because its input cannot be decoded."""
     uses_http = True
     """Whether its documents must fit into the requests of the HTTP API."""
 
@@ -165,7 +164,7 @@ def outcome_of(
         failure = StepFailure(text, kind, non_retryable=is_final or None, exception=Raw(recorded))
     details = Raw(job.sent_details) if job.sent_details else ABSENT
     value = Raw(payload) if payload else NULL
-    undecodable = (job.is_undecodable and job.call.may_hold) or None
+    undecodable = isinstance(error, StepDeclined) or None
     return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop, None, undecodable))
 
 

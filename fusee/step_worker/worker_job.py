@@ -5,7 +5,7 @@ from typing import Any
 
 from fusee.api.run_options import encode_headers
 from fusee.api.step_documents import payload_in
-from fusee.step_worker.calling import decode_arguments
+from fusee.step_worker.arguments import decode_arguments
 from fusee.step_worker.job import Job
 lazy from fusee.sdk.step import StepSpec
 
@@ -20,7 +20,7 @@ class WorkerJob(Job):
 
     def apply(self, function: Callable[..., Any]) -> Any:
         """See `ProcessStep.apply`."""
-        args, kwargs = decode_arguments(self, self.spec)
+        args, kwargs = decode_arguments(self.call, self.spec)
         return function(*args, **kwargs)
 
     def process_fields(self) -> tuple[bytes, float | None, str, bytes]:

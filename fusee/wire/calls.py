@@ -128,6 +128,8 @@ class Offer(CallStruct, frozen=True):
     """Its concurrency limits, each with its key as the broker's table of permits knows it."""
     write: tuple[Name, FinishStatus] | None = None
     """If set, the offer only answers a write: its `StepReport.digest`, and its status."""
+    is_declined: bool = False
+    """The outcome of `token` has handed the attempt back, so it needs another step worker."""
 
 
 class OfferEvent(CallStruct, frozen=True):

@@ -1444,7 +1444,7 @@ not run.is_parked:
     Bug(
         name="unchecked_worker_never_takes_steps",
         description="A pool stands still while only processes that have not passed serve it (RP-20).",
-        module="fusee.engine.steps.passed_pools",
+        module="fusee.engine.steps.pool_workers",
         fragment="return [pool for pool in pools if pool not in served]",
         instead="return []",
         level="pools",

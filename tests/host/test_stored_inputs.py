@@ -300,15 +300,17 @@ class TestStepWorkers:
         first.close(drain=0.1)
 
         second = work(int, Build.paid)
-        assert engine.hold_of("a") == HOLD
+        wait_until(lambda: "has handed it back" in str(engine.call("GET", "/runs/a")))
         second.close()
 
         work(str, Build.paid)
-        engine.call("POST", "/runs/a/retry")
         assert engine.result("a") == "paid"
 
-    def test_a_first_call_fails_as_before(self, engine, work):
-        work(int, Build.paid)
+    def test_a_first_call_waits_for_a_step_worker_that_reads_it(self, engine, work):
+        wrong = work(int, Build.paid)
         engine.begin("payout", "a", {"pool": "bank"})
+        wait_until(lambda: "has handed it back" in str(engine.call("GET", "/runs/a")))
 
-        assert engine.result("a") == "PayloadMismatch"
+        work(str, Build.paid)
+
+        assert (engine.result("a"), len(wrong.attempts)) == ("paid", 1)

@@ -297,7 +297,7 @@ def archive() -> str:
 def test_a_step_that_has_changed_its_pool_waits_for_a_step_worker_with_the_new_code(caplog):
     with served() as (engine, client), working(client.port, slots=1):
         runs = [engine.start(archiving, name) for name in "abcde"]
-        wait_until(lambda: "is not in pool 'shop' here" in caplog.text)
+        wait_until(lambda: "only in another pool than 'shop'" in caplog.text)
         assert engine.run(doubling, "other", 2) == [0, 2]
 
         with working(client.port, steps=[spec_of(moved_archive())]):
@@ -305,7 +305,7 @@ def test_a_step_that_has_changed_its_pool_waits_for_a_step_worker_with_the_new_c
 
 
 @pytest.mark.parametrize("keys", [(), (KEY,)], ids=["plain", "encrypted"])
-def test_a_step_worker_that_refuses_an_accepted_input_holds_the_run_until_a_retry(keys):
+def test_a_step_worker_that_cannot_read_an_input_hands_the_step_back(keys, caplog):
     calls = []
 
     def release(annotation, *, is_up):
@@ -330,11 +330,15 @@ def test_a_step_worker_that_refuses_an_accepted_input_holds_the_run_until_a_retr
         with working(port, keys=keys, steps=[spec_of(old)]):
             wait_until(lambda: len(calls) > 1)
         with working(port, keys=keys, steps=[spec_of(release(Price, is_up=True))]):
-            info = wait_until(run.describe, lambda info: info.held)
+            wait_until(lambda: "step-handed-back" in caplog.text)
+            info = run.describe()
         with working(port, keys=keys, steps=[spec_of(release(str, is_up=True))]):
-            assert run.retry().result() == "paid"
+            assert run.result() == "paid"
 
-    assert (info.held, "Price" in info.held_text) == ("diagnostic:unreadable-input", not keys)
+    assert not info.held
+    assert info.pending[0].waits_for_pool
+    assert "Price" in info.pending[0].last_error
+    assert ("Price" in caplog.text) == (not keys)
 
 
 def test_a_run_is_held_if_two_modules_have_a_step_of_one_name():
@@ -438,10 +442,10 @@ def test_a_value_that_the_api_refuses_holds_the_run():
 def test_an_argument_that_the_step_workers_function_lacks_is_not_dropped():
     with served() as (engine, client), working(client.port):
         assert engine.run(filling, "a", 1, {}) == "x"
-        with pytest.raises(
-            fusee.WorkflowFailed, match="TypeError: there is no parameter 'dry_run'"
-        ):
-            engine.run(filling, "b", 1, {"dry_run": True})
+        run = engine.start(filling, "b", 1, {"dry_run": True})
+        info = wait_until(run.describe, lambda info: info.pending and info.pending[0].last_error)
+
+    assert "there is no parameter 'dry_run'" in info.pending[0].last_error
 
 
 # ---------------------------------------------------------------- the routes

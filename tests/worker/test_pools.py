@@ -149,7 +149,7 @@ def test_a_silent_owner_loses_its_offers_and_the_next_poll_goes_to_another():
     for owner in ("silent", "alive"):
         broker.offer(owner, 1, [Offer(1, 1, owner, "gpu", "embed", 0, "ready", is_new=True)], 0)
     poll = broker.poll(StepPoll("w", ["gpu"], slots=2), lambda: None)
-    assert broker.usage() == {"gpu": PoolUsage(waiting=1, running=0, started=0)}
+    assert broker.usage() == {"gpu": PoolUsage(1, 0, 0, processes=1, slots=2)}
 
     for _ in range(TICKS_PER_LEASE + 1):
         assert broker.events("alive", 0) == []

@@ -156,7 +156,7 @@ test("work whose accepted input a new schema refuses waits for a rollback, and o
   assert.equal(calls, 2);
 });
 
-test("a new step worker does not fail a step whose input an earlier one has accepted", async (t) => {
+test("a new step worker hands back a step whose input it cannot read", async (t) => {
   const api = `127.0.0.1:${await freePort()}`;
   let calls = 0;
   const payOf = (schema: z.ZodString, isUp: boolean) =>
@@ -185,11 +185,11 @@ test("a new step worker does not fail a step whose input an earlier one has acce
   await first.close();
 
   const second = work(z.string().min(5), true);
-  assert.match(await heldText(run), /pool 'bank'.*fusee runs retry a.*unreadable-input/s);
+  await until(async () => JSON.stringify(await run.describe()).includes("has handed it back"));
   await second.close();
 
   const third = work(z.string(), true);
-  assert.equal(await (await run.retry()).result(), "paid");
+  assert.equal(await run.result(), "paid");
   await third.close();
   await engine.close();
 });

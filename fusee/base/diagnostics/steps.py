@@ -119,10 +119,11 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
-        "step-not-in-pool",
-        "A step worker has a step of this name, but in another pool. The attempt waits for"
-        " another step worker.",
-        "Use the same pool in the workflow and in the step worker.",
+        "step-handed-back",
+        "A process of a pool lacks the code of a step, or cannot read its input. The step waits for"
+        " another process, and uses no attempt.",
+        "Nothing, during a deploy. If the step keeps waiting, deploy code that reads its input,"
+        " or cancel its run.",
         per="step",
     ),
     Diagnostic(

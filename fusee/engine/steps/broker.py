@@ -14,15 +14,16 @@ what they run. Calls and outcomes may be encrypted, and the broker never reads t
 
 While an attempt may be running and no owner has its permits, the broker holds them (RP-9).
 An attempt that would fail at its next loss gets a step worker to itself (RP-10).
+One that a step worker has declined waits for another (RP-21).
 
 Time is counted in ticks, so a broker whose process was suspended lets no lease lapse (RP-4).
 docs/internals/remote-steps.md has the rules.
 """
 
-from collections import Counter, OrderedDict, deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from itertools import count
+from itertools import chain, count
 from typing import Any
 
 from msgspec.structs import replace
@@ -31,8 +32,10 @@ from fusee.base.errors import Overloaded
 from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.measurements import PoolUsage
 from fusee.engine.steps.last_calls import LastCalls
-from fusee.engine.steps.passed_pools import PassedPools
+from fusee.engine.steps.offer_queues import Need, OfferQueues
 from fusee.engine.steps.permits import LimitUse, PermitTable
+from fusee.engine.steps.pool_usage import PoolMeter
+from fusee.engine.steps.pool_workers import PoolWorkers
 from fusee.wire.calls import FinishStatus, Offer, OfferEvent, OfferEventKind, StepPoll
 
 TICKS_PER_LEASE = 6
@@ -42,16 +45,14 @@ ORPHAN_TICKS = 3 * TICKS_PER_LEASE
 """How long a running attempt, or its outcome, waits for its run's next owner."""
 LAST_CALL_TICKS_MAX = 360 * TICKS_PER_LEASE
 """How long a last call keeps a step worker from other attempts. Some functions never end."""
+DECLINE_TICKS_MAX = 60 * TICKS_PER_LEASE
+"""After this long a step worker may try again what it has declined. Its cause may have passed."""
 ATTEMPTS_MAX = 1_000_000
 """Beyond this many attempts, the broker takes none that only a step worker names."""
 OUTCOME_BYTES_MAX = 256 * MIB
 EVENTS_MAX = 10_000
 """The most events in one answer. An owner that has more unread gets no heartbeats."""
 ENDED_MAX = 20_000
-POOLS_MAX = 200
-"""How many pools have metrics."""
-PRIVATE_PREFIX = "private:"
-"""A pool whose name begins with this belongs to one process, and gets no metrics."""
 _UNWANTED = ("left", "closed")
 
 
@@ -115,6 +116,10 @@ class _Offered:
     """Whether the owner has heard "running" or "idle" about this version of its offer."""
     claim: Poll | None = None
 
+    @property
+    def need(self) -> Need:
+        return Need(self.offer.pool, self.offer.step, self.attempt.declined_by)
+
 
 @dataclass(slots=True)
 class _Lease:
@@ -141,6 +146,9 @@ class _Attempt:
     """Whether its offers wait in `LastCalls`, and not among the other ready ones."""
     orphan_ticks: int = 0
     limits: tuple[LimitUse, ...] = ()
+    finisher: str = ""
+    """The step worker that has sent the last outcome."""
+    declined_by: frozenset[int] = frozenset()
 
     def wanted_by(self) -> list[_Offered]:
         return [one for one in self.offers if one.offer.state not in _UNWANTED]
@@ -157,18 +165,18 @@ class Broker:
         self._attempts: dict[str, _Attempt] = {}
         self._active: dict[_Attempt, None] = {}
         """The attempts that have a lease or an outcome."""
-        self._ready: dict[str, dict[str, OrderedDict[_Offered, None]]] = {}
-        """By pool and step, the offers that wait for a step worker, oldest first."""
+        self._ready: OfferQueues[_Offered] = OfferQueues()
+        self._declined: OfferQueues[_Offered] = OfferQueues()
+        """The offers whose owners hear "idle" only when another step worker can run them."""
         self._last_calls: LastCalls[_Offered] = LastCalls(LAST_CALL_TICKS_MAX)
-        self._passed = PassedPools(TICKS_PER_LEASE, WAIT_TICKS)
+        self._workers = PoolWorkers(TICKS_PER_LEASE, WAIT_TICKS, DECLINE_TICKS_MAX)
         self._has_new_ready = False
         self._polls: dict[Poll, None] = {}
         self._finishers: dict[str, list[Poll]] = {}
         self._woken: dict[Poll, None] = {}
         self._ended: OrderedDict[str, FinishStatus] = OrderedDict()
         """The tokens that have finished recently, and the IDs of the attempts that have closed."""
-        self._pools: dict[str, int] = {}
-        """How many attempts step workers have taken from each pool."""
+        self._meter = PoolMeter(self._workers)
         self._ranks = count()
         self._outcome_bytes = 0
         self._quiet_ticks = TICKS_PER_LEASE
@@ -179,17 +187,18 @@ class Broker:
         """Whether a tick would change nothing."""
         return not (self._sessions or self._polls or self._active or self._quiet_ticks)
 
-    def usage(self) -> dict[str, PoolUsage]:
+    def usage(self, tick_s: float = 0.0) -> dict[str, PoolUsage]:
         """Return the figures of each pool."""
-        running = Counter(attempt.pool for attempt in self._active if attempt.leases)
-        return {
-            pool: PoolUsage(
-                sum(map(len, self._ready.get(pool, {}).values())) + self._last_calls.count(pool),
-                running[pool],
-                started,
-            )
-            for pool, started in self._pools.items()
-        }
+        leases = [(one.pool, lease.worker) for one in self._active for lease in one.leases.values()]
+        return self._meter.usage(self._waiting(), leases, tick_s)
+
+    def _waiting(self) -> list[tuple[Need, int]]:
+        queues = chain(self._ready.queues(), self._declined.queues())
+        last_calls = self._last_calls.queues.items()
+        return [
+            *((need, len(queue)) for need, queue in queues),
+            *((Need(*key, frozenset()), len(queue.waiting)) for key, queue in last_calls),
+        ]
 
     def close(self) -> None:
         """Give up the permits, because the reign ends. Calls that end later take none again."""
@@ -262,7 +271,7 @@ class Broker:
             attempt.pool = offer.pool
             if offer.limits:
                 attempt.limits = tuple(dict.fromkeys(LimitUse(*use) for use in offer.limits))
-            self._note_pool(offer.pool)
+            self._meter.note(offer.pool)
             if offer.state not in _UNWANTED:
                 self._ended.pop(attempt.id, None)  # A restore may have undone its end.
                 for token, outcome in attempt.outcomes.items():
@@ -277,10 +286,13 @@ class Broker:
                 poll.calls.append((offer.token, offer.call))
                 self._begin_lease(attempt, offer.token, poll.asked.worker)
                 offered.told = "running"
-                if attempt.pool in self._pools:
-                    self._pools[attempt.pool] += 1
+                self._meter.count_start(attempt.pool)
         elif offer.token:
             self._decide(attempt, offer.token, "recorded" if offer.state == "closed" else "refused")
+        if offer.is_declined:
+            attempt.declined_by = self._workers.with_decline(attempt.declined_by, attempt.finisher)
+            self._last_calls.set_waiting(offered, offer, False)
+            attempt.runs_alone = False  # `LastCalls` would give it to the same step worker.
         if offer.state == "closed":
             self._note_end(attempt.id, "refused")
         self._update(attempt)
@@ -296,6 +308,7 @@ class Broker:
     def _remove(self, offered: _Offered) -> None:
         self._end_claim(offered)
         self._set_ready(offered, False)
+        self._declined.discard(offered)
         offered.attempt.offers.remove(offered)
         del offered.session.offers[offered.offer.number]
 
@@ -338,9 +351,11 @@ class Broker:
                 other.has_news, self._woken[other] = True, None
                 if self._is_orphan(other):
                     self.end_poll(other)
-        self._has_new_ready |= self._passed.note(asked)
+        if self._workers.note(asked):
+            self._has_new_ready = True
+            self._review_declined()
         for pool in asked.pools:
-            self._note_pool(pool)
+            self._meter.note(pool)
         for token in asked.running:
             self._renew(poll, token)
         if report is not None and report.is_outcome:
@@ -404,12 +419,14 @@ class Broker:
 
     def _heads(self, asked: StepPoll) -> list[_Offered]:
         """Return the oldest ready offer of each step that a poll names."""
-        return [
-            next(iter(queue))
-            for pool in asked.pools
-            for step, queue in self._ready.get(pool, {}).items()
-            if not asked.steps or step in asked.steps
-        ]
+        queues = self._ready.open_to(asked, self._workers.id_of(asked.worker))
+        return [next(iter(queue)) for queue in queues]
+
+    def _review_declined(self) -> None:
+        """Go on with the declined attempts that a step worker can now run."""
+        queues = [queue for need, queue in self._declined.queues() if self._workers.can_run(*need)]
+        for offered in list(chain(*queues)):
+            self._update(offered.attempt)
 
     def _begin_lease(self, attempt: _Attempt, token: str, worker: str) -> _Lease:
         self._end_lease(attempt, token)
@@ -436,7 +453,7 @@ class Broker:
         self._end_lease(attempt, token)
         self._finishers.setdefault(token, []).append(poll)
         if token not in attempt.outcomes:
-            attempt.outcomes[token] = outcome
+            attempt.outcomes[token], attempt.finisher = outcome, poll.asked.worker
             self._outcome_bytes += len(outcome)
             for offered in attempt.wanted_by():
                 self._tell(offered, "outcome", token, outcome)
@@ -453,7 +470,9 @@ class Broker:
 
     def tick(self) -> None:
         """Let leases lapse, give up on silent owners, and end waits and the quiet period."""
-        self._passed.tick()
+        self._workers.tick()
+        self._review_declined()
+        self._meter.tick(self.usage())
         changed = list(self._active)
         for attempt in changed:
             attempt.orphan_ticks += 1
@@ -538,7 +557,10 @@ class Broker:
         # A step worker may still run it for an earlier broker, and not have said so yet (RP-3).
         is_idle = not is_running and (offer.is_new or not self._quiet_ticks)
         self._set_ready(offered, is_idle and offer.state == "ready" and not is_claimed)
-        if is_running and is_wanted and offered.told != "running":
+        self._declined.discard(offered)
+        if is_idle and offer.is_declined and not self._workers.can_run(*offered.need):
+            self._declined.add(offered, offered.need)
+        elif is_running and is_wanted and offered.told != "running":
             offered.told = "running"
             self._tell(offered, "running")
         elif is_idle and offer.state != "ready" and offered.told != "idle":
@@ -559,19 +581,14 @@ class Broker:
                         poll.has_news, self._woken[poll] = True, None
 
     def _set_ready(self, offered: _Offered, is_ready: bool) -> None:
-        pool, step = offered.offer.pool, offered.offer.step
         if offered.attempt.runs_alone:
             self._last_calls.set_waiting(offered, offered.offer, is_ready)
             self._has_new_ready = True
         elif is_ready:
-            self._ready.setdefault(pool, {}).setdefault(step, OrderedDict())[offered] = None
+            self._ready.add(offered, offered.need)
             self._has_new_ready = True
-        elif (queue := self._ready.get(pool, {}).get(step)) and offered in queue:
-            del queue[offered]
-            if not queue:
-                del self._ready[pool][step]
-                if not self._ready[pool]:
-                    del self._ready[pool]
+        else:
+            self._ready.discard(offered)
 
     def _advance(self) -> None:
         """Serve the polls. A finish goes first, so that a chain needs one request for each step."""
@@ -598,7 +615,7 @@ class Broker:
         """Ask for the oldest offers. They are of one owner, so that a lost one delays no other."""
         asked, owner, size_bytes = poll.asked, None, 0
         if asked.is_unchecked:
-            asked = replace(asked, pools=self._passed.without_passed(asked.pools))
+            asked = replace(asked, pools=self._workers.without_passed(asked.pools))
         last_calls = self._last_calls
         if asked.slots and (last_calls.queues or last_calls.alone):
             heads = last_calls.choose(asked)
@@ -633,10 +650,6 @@ class Broker:
         self._ended[name] = status
         if len(self._ended) > ENDED_MAX:
             self._ended.popitem(last=False)
-
-    def _note_pool(self, pool: str) -> None:
-        if len(self._pools) < POOLS_MAX and not pool.startswith(PRIVATE_PREFIX):
-            self._pools.setdefault(pool, 0)
 
 
 def _id_of(token: str) -> str:

@@ -41,10 +41,6 @@ class LastCalls[T]:
         if load := self._loads.pop(worker, 0) + change:
             self._loads[worker] = load
 
-    def count(self, pool: str) -> int:
-        """Return how many last calls wait in a pool."""
-        return sum(len(queue.waiting) for (own, _), queue in self.queues.items() if own == pool)
-
     def set_waiting(self, call: T, offer: Offer, is_waiting: bool) -> None:
         """Put a last call into its queue, or remove it. Idempotent."""
         key = offer.pool, offer.step

@@ -76,7 +76,7 @@ class StepTask(msgspec.Struct, eq=False):
     has_called: bool = False
     """Set when a transactional step calls its function, because it has no stored result (SW-7)."""
     waits_for: str = ""
-    """Set by the executor while a transactional step waits for its database: the reason."""
+    """Set by the executor: why the step waits for its database, or for another step worker."""
     is_restart: bool = False
     """An earlier call of the step has written to a stream; see `streams.writes.restart_step`."""
     writer: str = ""

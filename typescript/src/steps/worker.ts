@@ -49,7 +49,6 @@ interface Call extends AttemptCall {
   input?: Json;
   arguments?: Json;
   hosted?: boolean;
-  may_hold?: boolean;
 }
 
 interface Answer {
@@ -296,9 +295,9 @@ export class StepWorker {
         (attempt.isClosing && !ending.nonRetryable && ending.retryAfter === undefined));
     const partial = attempt.isStopped || attempt.hasSeenClosing || hasGivenUp;
     const { schema } = this.#steps.get(call.step) as AnyStep;
-    const mayHold = call.may_hold && "thrown" in outcome;
+    const input = call.arguments ?? call.input;
     const undecodable =
-      (mayHold && isUndecodable(outcome.thrown, schema, call.arguments ?? call.input)) || undefined;
+      ("thrown" in outcome && isUndecodable(outcome.thrown, schema, input)) || undefined;
     const send = (fields: object) =>
       this.#decided("finish", { token, outcome: { ...fields, written, partial, undecodable } });
     try {
