@@ -348,7 +348,9 @@ def describe_history(
     closed = history.closed
     pending = [] if closed else _pending(run, history)
     is_finishing = (
-        isinstance(run, RunState) and run.is_open and bool(run.finishing or history.stage)
+        isinstance(run, RunState)
+        and run.is_open
+        and bool(run.finishing is not None or history.stage)
     )
     return RunInfo(
         id=run.workflow_id,

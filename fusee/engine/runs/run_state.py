@@ -40,6 +40,7 @@ from fusee.record.kinds import (
     StepWriter,
 )
 lazy from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
+lazy from fusee.engine.runs.indexed_inbox import IndexedInbox
 lazy from fusee.engine.runs.update_index import UpdateIndex
 lazy from fusee.engine.turns.journal_decoder import JournalDecoder
 lazy from fusee.journal.control import ControlState
@@ -405,9 +406,10 @@ class RunState:
         """Whether the journal does not name the build of the loaded code yet (J-18)."""
         self.time_hints: TimeHints | None = None
         """What an abandoned replay has found out for the next one (J-22)."""
-        self.finishing = False
-        self.inbox: list[OpResult | str] | deque[OpResult | str] = []
-        """What waits for a turn, oldest first. It becomes a deque once items pile up (SP-7)."""
+        self.finishing: list[PendingOp] | None = None
+        """Set while a run whose code has ended must wait: the operations that blocked its end."""
+        self.inbox: list[OpResult | str] | deque[OpResult | str] | IndexedInbox = []
+        """What waits for a turn, oldest first. It changes its class once items pile up (SP-7)."""
         self.signals: Signals | None = None
         self.in_flight: dict[int, AttemptState] = {}
         """By position, the attempt whose result counts. Results of other attempts are dropped."""

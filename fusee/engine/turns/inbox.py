@@ -5,14 +5,30 @@ replaying, or the engine is draining), the outcome is recorded as undelivered an
 """
 
 from fusee.engine.program import OpResult
+from fusee.engine.runs.indexed_inbox import IndexedInbox
 from fusee.engine.runs.run_state import RunState, newest_records
 from fusee.record.kinds import CANCEL_POSITION, AnyRecord, Completed, OpKind, Outcome, Scheduled
 lazy from fusee.engine.core import Core
 
+SCANNED_MAX = 32
+"""A longer inbox gets an index before an outcome is looked up in it."""
+
+
+def _find(run: RunState, position: int) -> OpResult | None:
+    """Return the operation's outcome from the inbox. This may replace `run.inbox`."""
+    if not isinstance(run.inbox, IndexedInbox):
+        if len(run.inbox) <= SCANNED_MAX:
+            for item in run.inbox:
+                if type(item) is OpResult and item.position == position:
+                    return item
+            return None
+        run.inbox = IndexedInbox(run.inbox)
+    return run.inbox.find(position)
+
 
 def has_arrived(run: RunState, position: int) -> bool:
     """Return whether the operation's outcome is in the inbox. It then gets no other."""
-    return any(type(item) is OpResult and item.position == position for item in run.inbox)
+    return _find(run, position) is not None
 
 
 def drop_from_inbox(core: Core, run: RunState, position: int) -> None:
@@ -20,12 +36,10 @@ def drop_from_inbox(core: Core, run: RunState, position: int) -> None:
 
     Otherwise unloading the run would record it, and an operation has only one outcome (J-10).
     """
-    for item in run.inbox:
-        if type(item) is OpResult and item.position == position:
-            if item.weight:
-                release_weight(core, item)
-            run.inbox.remove(item)
-            return
+    if run.inbox and (item := _find(run, position)) is not None:
+        if item.weight:
+            release_weight(core, item)
+        run.inbox.remove(item)
 
 
 def record_undelivered(core: Core, run: RunState, arrival: OpResult) -> None:
@@ -43,11 +57,9 @@ def record_undelivered(core: Core, run: RunState, arrival: OpResult) -> None:
 
 def record_now(core: Core, run: RunState, position: int) -> None:
     """Record an operation's outcome before its turn, if it is in the inbox: its sender waits."""
-    for item in run.inbox:
-        if type(item) is OpResult and item.position == position and not item.recorded:
-            drop_from_inbox(core, run, position)
-            record_undelivered(core, run, item)
-            return
+    if (item := _find(run, position)) is not None and not item.recorded:
+        drop_from_inbox(core, run, position)
+        record_undelivered(core, run, item)
 
 
 def record_inbox(core: Core, run: RunState) -> None:
@@ -56,7 +68,7 @@ def record_inbox(core: Core, run: RunState) -> None:
     Without this, a step would run again although the process did not crash.
     """
     now_us = core.log.now_us()
-    _drop_late_timers(run)
+    _drop_late_timers(core, run)
     arrived = [
         item for item in run.inbox if type(item) is OpResult and item.outcome is not Outcome.SIGNAL
     ]
@@ -72,7 +84,7 @@ def record_inbox(core: Core, run: RunState) -> None:
         core.wake()
 
 
-def _drop_late_timers(run: RunState) -> None:
+def _drop_late_timers(core: Core, run: RunState) -> None:
     """Drop the timeouts of waits, and the timers behind those, a message or a cancellation.
 
     They fire again later. A loaded run receives its recorded outcomes first, so if these timers
@@ -94,7 +106,7 @@ def _drop_late_timers(run: RunState) -> None:
                 continue
             is_behind |= kind == OpKind.WAIT  # A signal may still come before its turn (SG-4).
             if is_behind or 0 < deadline_us < due_us:
-                run.inbox.remove(item)
+                drop_from_inbox(core, run, item.position)
 
 
 def _recorded_call(run: RunState, position: int) -> tuple[int, int]:
