@@ -73,3 +73,19 @@ async def test_the_work_of_a_bulk_call_grows_with_its_runs(tmp_path):
     growth = {part: many[part] / few[part] for part in few}
 
     assert max(growth.values()) <= 12, growth
+
+
+@pytest.mark.parametrize("query", ["held IS NOT NULL", "state = 'held'", "held = 'no-code'"])
+@in_loop
+async def test_a_list_of_held_runs_reads_no_run_if_there_are_none(query):
+    async def instructions_with(count):
+        async with Engine.open(":memory:", workflows=[waits]) as engine:
+            await asyncio.gather(*(engine.start(waits, f"r{n}") for n in range(count)))
+            await until(lambda: not engine.runtime.core.ready)
+            await engine.count()
+            ticks, connection = [], engine.runtime.client.search._executor._connection
+            connection.set_progress_handler(lambda: ticks.append(1), INSTRUCTIONS_PER_TICK)
+            assert [row async for row in engine.runs(query)] == []
+            return len(ticks)
+
+    assert await instructions_with(500) < await instructions_with(50) + 10

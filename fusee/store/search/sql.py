@@ -94,7 +94,13 @@ _LACKS_CODE = (
 )
 """Matches a run without registered code that is parked, so that the engine has not held it yet."""
 _NO_CODE = f"'{NO_CODE}'"
-_WITHOUT_CODE = f"SELECT number FROM runs WHERE {_LACKS_CODE}"
+_ANY_LACKS_CODE = """
+SELECT 1 FROM totals AS total
+WHERE total.workflow != '' AND ((total.workflow, total.version) IN code) IS false
+GROUP BY total.workflow, total.version HAVING sum(iif(total.status = 0, count, -count)) > 0 LIMIT 1
+"""
+"""Has a row if any open run lacks code. Usually none does, and no run needs to be read."""
+_WITHOUT_CODE = f"SELECT number FROM ({_ANY_LACKS_CODE}) CROSS JOIN runs WHERE {_LACKS_CODE}"
 WHY_HELD = (
     f"iif({_LACKS_CODE}, {_NO_CODE}, (SELECT reason FROM held WHERE held.number = runs.number))"
 )
