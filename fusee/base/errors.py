@@ -468,7 +468,7 @@ class PayloadTooLarge(PayloadError):
     """A payload is over the size limit.
 
     Attributes:
-        size: The payload's size in bytes.
+        size: The payload's size in bytes. For a far larger result, it may be twice the limit.
         limit: The limit in bytes.
         where: A description of the value that is too large.
     """

@@ -35,6 +35,7 @@ from fusee.values.codec.exact import (
 from fusee.values.codec.hints import label as label_of
 from fusee.values.codec.losses import clear_loss_caches
 from fusee.values.codec.objects import ObjectPlan, failed_hooks
+from fusee.values.codec.oversize import EXCESS, LEAVES, field_names, is_oversized
 from fusee.values.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.values.codec.pydantic_models import PydanticPlan
 from fusee.values.codec.scalars import SCALAR_PLANS, Choice, EnumScalar, may_have_non_finite, write
@@ -89,13 +90,15 @@ class Codec:
         self.plan = plan
         self.where = where
         self.snapshot = Snapshotter(plan).take
-        self.encode = _encoder(plan, lower, self.snapshot, where, limit)
+        self.encode = _encoder(plan, lower, self.snapshot, where, limit, is_result)
         read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
         self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
-        self.roundtrip = _roundtripper(read, read_tagged, plan, lower, self.snapshot, where, limit)
+        self.roundtrip = _roundtripper(
+            read, read_tagged, plan, lower, self.snapshot, where, limit, is_result
+        )
 
     def check_basic(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
@@ -210,6 +213,7 @@ def clear_codec_cache() -> None:
     _cached_codec.cache_clear()
     schema.clear_plan_cache()
     varying_defaults.fields_of.cache_clear()
+    field_names.cache_clear()
     clear_loss_caches()
 
 
@@ -282,12 +286,14 @@ def _lower_result(plan: Plan, value: Any) -> Any:
 
 
 def _encoder(
-    plan: Plan, lower: _Lower, snapshot: _Snapshot, where: str, limit: int
+    plan: Plan, lower: _Lower, snapshot: _Snapshot, where: str, limit: int, is_result: bool
 ) -> Callable[[Any], bytes]:
     plain = plan.plain
 
     def encode(value: Any) -> bytes:
         """Return the payload of `value`."""
+        if is_result and type(value) not in LEAVES and is_oversized(plan, limit, value):
+            raise too_large(EXCESS * limit, limit, where, is_exact=False)
         try:
             if type(value) not in plain:
                 taken = snapshot(value) if value is not None else None
@@ -440,11 +446,14 @@ def _roundtripper(
     snapshot: _Snapshot,
     where: str,
     limit: int,
+    is_result: bool,
 ) -> Callable[[Any], tuple[bytes, Any]]:
     plain = plan.plain
 
     def roundtrip(value: Any) -> tuple[bytes, Any]:
         """Return the payload of `value` and what it decodes to."""
+        if is_result and type(value) not in LEAVES and is_oversized(plan, limit, value):
+            raise too_large(EXCESS * limit, limit, where, is_exact=False)
         has_copy = type(value) in plain
         try:
             if has_copy or value is None or (taken := snapshot(value)) is None:
@@ -518,10 +527,10 @@ def within_limit(data: bytes, limit: int, where: str) -> bytes:
     return data
 
 
-def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:
+def too_large(size: int, limit: int, where: str, *, is_exact: bool = True) -> PayloadTooLarge:
     """Return the error for a payload over the limit."""
     text = (
-        f"{where} is {size} bytes, over the limit of {limit}; "
+        f"{where} is {'' if is_exact else 'more than '}{size} bytes, over the limit of {limit}; "
         "store it elsewhere and pass a reference"
     )
     # A replay raises this error anew, and an older run may have passed its text to a step.

@@ -77,6 +77,12 @@ def register_class(cls: type, plan: Plan) -> None:
     _known[class_name(cls)] = plan
 
 
+def known_plan(value: Any) -> Plan | None:
+    """Return the plan with which an object is stored without annotation, if its class is known."""
+    plan = _known.get(class_name(class_of(value)))
+    return plan if plan is not None and plan.accepts(value) else None
+
+
 class AnyPlan(Plan):
     """A value without annotation."""
 
@@ -148,8 +154,7 @@ class AnyPlan(Plan):
 
     def _lower_object(self, value: Any) -> Any:
         name = class_name(class_of(value))
-        plan = _known.get(name)
-        if plan is None or not plan.accepts(value):
+        if (plan := known_plan(value)) is None:
             if (builtin := as_builtin(value)) is not value:
                 return self.lower(builtin)
             if name in SAFE_STRINGS and WRITER.rules.stores_exact_values:
