@@ -15,6 +15,7 @@ from fusee.api.requests import By, ClientRequest, Reason
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.deploy_verdict import DeployVerdict
 from fusee.base.limits import BUILD_BYTES_MAX
+from fusee.base.measurements import PoolUsage
 from fusee.base.store_usage import StoreUsage
 from fusee.base.worker_report import WorkerReport
 from fusee.engine.command_types import Deleted
@@ -217,6 +218,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """The build of its application. None if that is unknown, and for a server."""
     store: StoreUsage | None = None
     """None if its run store cannot be read, and from a release that cannot compact it."""
+    pools: dict[str, PoolUsage] = {}
+    """Only a primary has them."""
 
 
 class Progress(OwnerMessage, frozen=True, tag="progress"):

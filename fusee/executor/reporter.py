@@ -19,6 +19,7 @@ from fusee.values.codec.payload import large_payload
 lazy from fusee.engine.core import Core
 lazy from fusee.engine.streams.writes import restart_step
 lazy from fusee.executor.attempt import Attempt
+lazy from fusee.values.codec.payload import Codec
 
 LOGGER = logger("fusee")
 _VALUE = Outcome.VALUE  # Looking up an enum member is slow.
@@ -33,13 +34,13 @@ class Reporter:
         self.encoding: Attempt | None = None
         """The attempt whose result is being encoded. That happens outside its context."""
 
-    def returned(self, attempt: Attempt, value: Any) -> None:
+    def returned(self, attempt: Attempt, value: Any, codec: Codec | None = None) -> None:
         """Report the value of an attempt, or fail its step if that cannot be encoded."""
         if attempt.items is not None:
             attempt.items.close()
         if attempt.timed_since_ns is not None:
             self._end_sample(attempt, attempt.timed_since_ns)
-        task, codec = attempt.task, attempt.spec.result
+        task, codec = attempt.task, codec or attempt.spec.result
         rules = RULES[task.started.format_level]
         self.encoding = attempt
         try:

@@ -40,6 +40,8 @@ class HandoverPolicy:
         """The view in which a backup is better connected than this primary, and since when."""
         self._was_elected_drained = False
         """False for a primary that is drained later, because the command moves that one."""
+        self._accepted_missing = 0
+        """How many workflow versions it lacked when a primary chose it, perhaps for a rollback."""
         self._state = state
         self._tracker = tracker
         self._clock = clock
@@ -120,6 +122,7 @@ class HandoverPolicy:
         state = self._state
         self._was_elected_drained = state.is_drained
         self._was_elected_closing = self.is_closing
+        self._accepted_missing = state.missing_code_count if self._tracker.was_handed_over() else 0
         best = self.best()
         has_fit_peer = best in state.others and not (
             best in state.unfit or self._is_less_checked(best)
@@ -144,9 +147,9 @@ class HandoverPolicy:
         return True
 
     def _lacks_code(self) -> bool:
-        """Return whether a failure has elected this replica although a successor has more code."""
+        """Return whether a successor has more code, unless this replica was chosen as it is."""
         state = self._state
-        if not state.missing_code_count or self._tracker.was_handed_over():
+        if state.missing_code_count <= self._accepted_missing:
             return False
         slot = self._good_successor()
         if slot is None or slot in state.drained or state.deploy_ranks.get(slot, 0):
@@ -200,6 +203,16 @@ class HandoverPolicy:
         if slot is None or not (self._fault() or self._is_better(slot)):
             return None
         return slot if self._may_hand_over() else None
+
+    def successor_with_code(self) -> int | None:
+        """Return a successor that has the code of runs which this primary holds (GN-23)."""
+        state = self._state
+        self._accepted_missing = min(self._accepted_missing, state.missing_code_count)
+        if not (self._tracker.is_leading and not state.deploy_rank and self._lacks_code()):
+            return None
+        slot = self.best()
+        is_connected = state.reaches.get(slot, state.reach) >= state.reach
+        return slot if is_connected and self._may_hand_over() else None
 
     def better_connected_successor(self) -> tuple[int, str] | None:
         """Return a backup that has long been better connected than this primary, and how (PG-5).

@@ -97,6 +97,7 @@ class OwnerTarget:
             deploy_check=runtime.deploy_verdict,
             build=runtime.core.build if server is None else None,
             store=None if upkeep is None else upkeep.usage(),
+            pools=runtime.pool_usage(),
         )
 
     def finalize_upgrade(self) -> None:

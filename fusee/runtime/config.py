@@ -321,9 +321,9 @@ class EngineConfig(_Table):
     )
     accept_unknown_workflows: bool = _setting(
         types.BOOLEAN,
-        "As primary, accept a start of a workflow or version that only the sending replica has,"
-        " and hold the run until a replica with that code leads.",
-        False,
+        "Accept a start of a workflow or version that only its sender has, and hold the run until a"
+        " primary or a worker has that code.",
+        True,
     )
     public_url: str | None = _setting(
         types.URL,

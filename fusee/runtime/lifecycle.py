@@ -52,7 +52,7 @@ from fusee.values.failure.recorded import repr_of, text_of
 lazy from fusee.admin.handler import CommandTarget
 lazy from fusee.base.clock import Clock
 lazy from fusee.base.deploy_verdict import DeployVerdict
-lazy from fusee.base.measurements import ArchiveMeasurements, Measurements
+lazy from fusee.base.measurements import ArchiveMeasurements, Measurements, PoolUsage
 lazy from fusee.client.local import LocalDispatcher
 lazy from fusee.io.host.environment import Environment
 lazy from fusee.io.net.tls import ChainEnd
@@ -389,6 +389,10 @@ class Runtime:
         """Let the log learn soon how much of it is in the backup, if there is one."""
         if (archive := self._services.archive) is not None:
             archive.refresh_head()
+
+    def pool_usage(self) -> dict[str, PoolUsage]:
+        """See `ServiceList.pool_usage`."""
+        return self._services.pool_usage()
 
     def check_space(self) -> None:
         """Bring `core.storage_full` up to date, which an idle standalone engine does not do."""

@@ -23,6 +23,7 @@ lazy from fusee.admin.handler import AdminTarget
 lazy from fusee.admin.socket.address import SOCKET_FILE
 lazy from fusee.admin.socket.server import AdminServer
 lazy from fusee.api.requests import Caller
+lazy from fusee.base.measurements import PoolUsage
 lazy from fusee.engine.core import Core
 lazy from fusee.executor.runner import StepRunner
 lazy from fusee.runtime.archive_service import ArchiveService
@@ -82,6 +83,11 @@ class ServiceList:
         """Measure an engine that has opened without metrics."""
         self._start(self._create_metrics())
 
+    def pool_usage(self) -> dict[str, PoolUsage]:
+        """Return the figures of the pools, if this engine has the broker."""
+        broker = self._controller.local.broker
+        return {} if broker is None else broker.usage()
+
     def check_space(self) -> None:
         """See `Service.check_space`."""
         for service in self.started:
@@ -108,7 +114,7 @@ class ServiceList:
         return self.archive
 
     def _create_metrics(self) -> Service:
-        parts, local = self._parts, self._controller.local
+        parts = self._parts
         self.metrics = MetricsService(
             parts.core,
             self._backend,
@@ -117,7 +123,7 @@ class ServiceList:
             environment=parts.environment,
             workflows=[name for name, _ in parts.registry.code],
             check_space=self.check_space,
-            pool_usage=lambda: {} if local.broker is None else local.broker.usage(),
+            pool_usage=self.pool_usage,
             count_active_steps=parts.runner.count_active,
         )
         return self.metrics

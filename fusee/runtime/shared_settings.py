@@ -45,7 +45,6 @@ def _location(value: str | os.PathLike[str]) -> str:
 
 
 COMPARED: dict[str, Callable[[Any], str]] = {
-    "accept_unknown_workflows": _plain,
     "public_url": _whether_set,  # Each replica may name its own address, perhaps with a password.
     "journal_operations": _plain,
     "journal_bytes": _plain,
@@ -78,7 +77,9 @@ NOT_COMPARED = {
         server.ca_file server.plain deploy_check deploy_check_timeout cluster.hang_timeout
         step_process_setup
     """,
-    "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
+    "A rolling restart changes it, and no replay depends on it.": """
+        strict diagnostics accept_unknown_workflows
+    """,
     "It names the code of a deploy, which the replicas get one at a time.": """
         build accept_inputs_for
     """,

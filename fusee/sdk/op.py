@@ -228,9 +228,9 @@ class Op[T](OperationFuture[T]):
         try:
             value = self.codec.decode(arrival.payload)
         except DecodeError:
-            is_none = not arrival.payload and self.kind is STEP
+            is_none = self.kind is STEP and (not arrival.payload or self.codec.is_none)
             if is_none and self.owner.rules.accepts_added_results:
-                return False, None  # A deploy has given the step a result (J-24).
+                return False, None  # A deploy has given the step a result, or taken it (J-24).
             if arrival.outcome is not Outcome.SIGNAL:
                 return False, self.codec.decode_stored(arrival.payload)
             # Plain JSON from an operator may have met a constraint that depends on the clock.

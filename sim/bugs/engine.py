@@ -1296,6 +1296,15 @@ not run.is_parked:
         scenario="a_replica_behind_all_logs_takes_a_store",
     ),
     Bug(
+        name="declined_step_returns_to_its_worker",
+        description="The broker forgets who has declined an attempt, which then spins (RP-21).",
+        module="fusee.engine.steps.broker",
+        fragment="if offer.is_declined:\n",
+        instead="if False:\n",
+        level="deploys",
+        scenario="a_pool_of_two_builds_hands_steps_back",
+    ),
+    Bug(
         name="unreadable_input_counts_again",
         description="An input that the serving build cannot decode fails the next build too (DC-16).",
         module="fusee.engine.served_builds",

@@ -4,6 +4,15 @@ from sim.bugs import Bug
 
 BUGS = (
     Bug(
+        name="declined_step_uses_an_attempt",
+        description="An attempt fails because its step worker cannot read the input (RP-21).",
+        module="fusee.executor.pools",
+        fragment="if result.undecodable:",
+        instead="if False:",
+        level="deploys",
+        scenario="a_pool_of_two_builds_hands_steps_back",
+    ),
+    Bug(
         name="attempt_called_before_its_begin",
         description="An at-most-once step is called before its begin is committed (AO-1).",
         module="fusee.executor.at_most_once",

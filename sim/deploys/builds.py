@@ -11,6 +11,7 @@ from fusee.testing.world.process import Process
 from sim.cluster.group import SimCluster
 from sim.cluster.machine import Machine
 from sim.cluster.process import ReplicaProcess
+from sim.deploys.pool import booklet
 from sim.server.deployment import Deployment
 from sim.server.workers import WorkerMachine, WorkerProcess
 
@@ -122,7 +123,7 @@ AGAIN: Final = "-again"
 
 def workflows_of(build: str) -> list[Workflow[Any, Any]]:
     """Return the code of a build."""
-    code = echo, order, invoice, statement, payout, BUILDS[build.removesuffix(AGAIN)]
+    code = echo, booklet, order, invoice, statement, payout, BUILDS[build.removesuffix(AGAIN)]
     return list({one.name: one for one in code}.values())
 
 

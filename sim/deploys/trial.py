@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 
@@ -17,6 +18,7 @@ from fusee.server.leases import LeaseTiming
 from fusee.testing.world.world import SMALL, Settings
 from sim.cluster.growth import Growth
 from sim.cluster.snapshots import Snapshot
+from sim.deploys import pool
 from sim.deploys.builds import (
     AGAIN,
     BAD_BUILDS,
@@ -96,6 +98,8 @@ class Plan:
     subset: tuple[tuple[int, float], ...] = ()
     """The machines that `subset` kills, each with the time for which it stays down. The first new
     one has the number 0, the other two that run code follow, and then come the servers."""
+    uses_pool: bool = False
+    """Whether both builds serve a pool, whose step the new one has changed."""
 
 
 class DeployTrial:
@@ -146,6 +150,8 @@ class DeployTrial:
             await self._strike(new)
             await self.world.sleep(PASS_S + 1)
             await self._require_service()
+            if self._plan.uses_pool:
+                await self._use_pool()
             await self._end(new)
             if watching.done():
                 watching.result()  # A checker that has raised an error has seen nothing since.
@@ -289,6 +295,24 @@ class DeployTrial:
             name = f"echo-{next(self._numbers)}"
             if await self._call(machine, _run_echo(name, name)) != name:
                 self._blame(f"a start at machine {machine.slot} fails during the deploy")
+
+    async def _use_pool(self) -> None:
+        for machine in self._runners:
+            await machine.call(partial(pool.serve, is_new=machine.build != OLD))
+
+        def count_calls() -> int:
+            assert self.group.primary is not None
+            return self.group.primary.engine.runtime.pool_usage()[pool.POOL].started
+
+        check = partial(
+            pool.check_hand_backs,
+            has_new_process=self._plan.build not in BAD_BUILDS,  # A bad one gets no steps (RP-20).
+            count_calls=count_calls,
+            processes=len(self._runners),
+            blame=self._blame,
+        )
+        await self._runners[0].call(check)
+        self.world.marks.hit("mixed-pool")
 
     async def _end(self, new: list[Any]) -> None:
         is_bad = self._plan.build in BAD_BUILDS

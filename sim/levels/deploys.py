@@ -2,7 +2,8 @@
 
 A seed gives one or two processes of a group, or of a server's workers, a good or a bad build. The
 first replica may have to catch up or copy a store. During their checks, the seed ends the primary's
-reign, restarts any processes, or takes the good ones away.
+reign, restarts any processes, or takes the good ones away. In half of the seeds, both builds then
+serve a pool whose step the new build has changed.
 """
 
 from __future__ import annotations
@@ -20,12 +21,13 @@ from sim.deploys.trial import ARRIVALS, ENDINGS, FAULTS, MODES, DeployTrial, Pla
 from sim.tracebacks import portable_tracebacks
 
 NAME: Final = "deploys"
-FAMILIES: Final = (*FAULTS, *ARRIVALS)
+FAMILIES: Final = (*FAULTS, *ARRIVALS, "pool")
 MARKS: Final = (
     *(f"checking:{fault}" for fault in FAULTS),
     *(f"arrival:{arrival}" for arrival in ARRIVALS),
     "served-as-last",
     "store-copied",
+    "mixed-pool",
 )
 MACHINES_MAX: Final = 6
 
@@ -60,6 +62,7 @@ def plan_of(seed: int, without: frozenset[str] = frozenset()) -> Plan:
         arrival=arrival if mode == "group" and arrival not in without else "",
         limit_s=limit_s if build in FAIL_ANY_SAMPLE or build == HARMLESS else CHECK_LIMIT_S,
         subset=tuple((nth, down_s * random.random()) for nth in subset) * (fault == "subset"),
+        uses_pool=random.random() < 0.5 and "pool" not in without,
     )
 
 

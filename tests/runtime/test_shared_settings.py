@@ -24,7 +24,6 @@ from fusee.sdk.registry import Registry
 
 MANUAL = Path(__file__).parents[2] / "docs/monitoring.md"
 OTHER_VALUES = {
-    "accept_unknown_workflows": True,
     "public_url": "https://shop.example.com",
     "check_inputs": False,
     "backup.url": "s3://other/prefix",

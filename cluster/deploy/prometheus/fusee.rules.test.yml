@@ -621,7 +621,19 @@ tests:
       - {series: 'fusee_pool_waiting_steps{cluster="c",instance="a",pool="quick"}', values: 1x150}
       - {series: 'fusee_pool_running_steps{cluster="c",instance="a",pool="quick"}', values: 0x150}
       - {series: 'fusee_pool_started_steps_total{cluster="c",instance="a",pool="quick"}', values: 0+9x150}
+      - {series: 'fusee_pool_stuck_steps{cluster="c",instance="a",pool="quick"}', values: 2x150}
+      - {series: 'fusee_pool_processes{cluster="c",instance="a",pool="quick"}', values: 1x150}
+      - {series: 'fusee_pool_stuck_steps{cluster="c",instance="a",pool="deserted"}', values: 3x150}
+      - {series: 'fusee_pool_processes{cluster="c",instance="a",pool="deserted"}', values: 0x150}
     alert_rule_test:
+      - {alertname: FuseePoolLacksCode, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseePoolLacksCode
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, pool: quick}
+            exp_annotations:
+              summary: '2 steps wait in the pool quick of c, whose processes lack their code or cannot read their inputs'
+              runbook: docs/monitoring.md#fuseepoollackscode
       - {alertname: FuseePoolWithoutWorker, eval_time: 9m, exp_alerts: []}
       - alertname: FuseePoolWithoutWorker
         eval_time: 11m

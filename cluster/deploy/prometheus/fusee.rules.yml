@@ -193,6 +193,15 @@ groups:
         annotations:
           summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }}, and no step worker takes them'
           runbook: docs/monitoring.md#fuseepoolwithoutworker
+      - alert: FuseePoolLacksCode
+        expr: >-
+          max by (cluster, pool) (fusee_pool_stuck_steps) > 0
+          and max by (cluster, pool) (fusee_pool_processes) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }}, whose processes lack their code or cannot read their inputs'
+          runbook: docs/monitoring.md#fuseepoollackscode
       - alert: FuseePoolStalled
         expr: >-
           max by (cluster, pool) (max_over_time(fusee_pool_waiting_steps[1m])) > 0
@@ -319,7 +328,7 @@ groups:
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
           code!~"certificate_expiring|certificate_expired|certificate_rejected|schedule_cannot_start",
-          code!~"no_workers|worker_lost|shards_reserved|shards_unowned|fleet_without_workers"}[1m])) == 1
+          code!~"no_workers|worker_lost|shards_reserved|shards_unowned|fleet_without_workers|steps_without_process"}[1m])) == 1
         for: 15m
         labels: {severity: warning}
         annotations:

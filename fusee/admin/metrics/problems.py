@@ -46,6 +46,7 @@ def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
         has_left_calls=vitals.leads and vitals.measurements.has_left_calls,
         certificates=vitals.port_certificates,
         workers=vitals.measurements.workers,
+        pools=vitals.measurements.pools,
         backup_failing_s=0.0 if vitals.archive is None else vitals.archive.failing_s,
         backup_loss_age_s=vitals.archive.loss_age_s if vitals.archive and vitals.leads else None,
     )

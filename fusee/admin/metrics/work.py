@@ -309,6 +309,18 @@ WORK_METRICS = (
         ("pool",),
     ),
     Metric(
+        "fusee_pool_stuck_steps",
+        "Waiting attempts that no process of the pool can run. Primary only.",
+        _measured(lambda it: {(pool,): usage.stuck for pool, usage in it.pools.items()}),
+        ("pool",),
+    ),
+    Metric(
+        "fusee_pool_processes",
+        "Step workers that serve the pool. Primary only.",
+        _measured(lambda it: {(pool,): usage.processes for pool, usage in it.pools.items()}),
+        ("pool",),
+    ),
+    Metric(
         "fusee_pool_running_steps",
         "Attempts of remote steps that step workers run. Primary only.",
         _measured(lambda it: {(pool,): usage.running for pool, usage in it.pools.items()}),

@@ -206,6 +206,7 @@ def _facts_of(info: OwnerInfo, runs: RunCounts | None) -> EngineFacts:
         held_reasons=() if runs is None else tuple(runs.held),
         without_code=() if runs is None else runs.without_code,
         workers=info.workers,
+        pools=info.pools,
         backup_failing_s=info.backup_failing_s,
         backup_error=info.backup_error,
         backup_loss_age_s=info.backup_loss_age_s,

@@ -118,6 +118,8 @@ class ReasonCode(StrEnum):
     """A connected worker or client cannot reach every server, so a failover may cut it off."""
     FLEET_WITHOUT_WORKERS = "fleet_without_workers"
     """A fleet has had work and no worker for a minute."""
+    STEPS_WITHOUT_PROCESS = "steps_without_process"
+    """Steps of a pool have waited for a minute, and no process can run them."""
     APPLICATIONS_MIXED = "applications_mixed"
     """Workers of one fleet have neither a workflow nor the name of an application in common."""
     STORED_CALLS_STUCK = "stored_calls_stuck"

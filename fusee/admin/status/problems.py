@@ -8,7 +8,7 @@ Commands that stop a replica ignore them, because a restart is how most of them 
 docs/internals/operators.md says how to add a problem.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -20,9 +20,11 @@ from fusee.admin.status.certificates import (
 )
 from fusee.admin.status.fleets import fleet_problems
 from fusee.admin.status.group_view import Reason, ReasonCode, State
+from fusee.admin.status.pools import pool_problems
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
+from fusee.base.measurements import PoolUsage
 from fusee.base.worker_report import MissingCode, StrandedSession, WorkerInfo, WorkerReport
 
 BACKUP_FAILING_S = 30.0
@@ -180,6 +182,9 @@ _REMEDIES = {
     ReasonCode.FLEET_WITHOUT_WORKERS: "Its runs wait, and the other fleets go on. Check its"
     " autoscaler and its workers' logs, or start a worker with that name in the setting `fleet`. If"
     " it is no longer needed, use fusee fleet retire. To see its workflows: fusee fleet list",
+    ReasonCode.STEPS_WITHOUT_PROCESS: "These steps wait, use no attempt, and hold up no others."
+    " Start a process for the pool whose build has them and reads their inputs, or cancel their"
+    " runs. To see why a step waits: fusee runs show ID",
     ReasonCode.APPLICATIONS_MIXED: "One server serves one application, and runs are held in the"
     " shards of the other's workers. Give each application its own server. If these workers are one"
     " application, give each kind its own name in the setting `fleet`, or if they are builds of one"
@@ -236,6 +241,7 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     failing_schedules: Sequence[str] = ()
     certificates: PortCertificates = PortCertificates()
     workers: WorkerReport | None = None
+    pools: Mapping[str, PoolUsage] = {}
     backup_failing_s: float = 0.0
     backup_error: str = ""
     backup_loss_age_s: float | None = None
@@ -304,6 +310,7 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
         subject = "schedule" if len(names) == 1 else "schedules"
         text = f"{subject} {_listed(names)} cannot start a run"
         yield Reason(ReasonCode.SCHEDULE_CANNOT_START, text)
+    yield from pool_problems(facts.pools)
     yield from certificate_problems(facts.certificates.server, None)
     yield from web_certificate_problems(facts.certificates.web)
     if facts.workers is not None:

@@ -13,8 +13,9 @@ class PoolWorker:
 
     id: int
     """It changes from time to time, so that the step worker may try what it has declined."""
-    pools: list[str]
-    steps: list[str]
+    pools: set[str]
+    steps: set[str]
+    """All that it has named, or none for all. A poll leaves out steps that cannot begin now."""
     slots: int = 0
     """The most attempts for which it has asked at once."""
     is_unchecked: bool = False
@@ -47,14 +48,17 @@ class PoolWorkers:
             known.silent_ticks = 0
         if not asked.pools:
             return False
-        has_changed = known is None
         if known is None:
-            known = self.by_name[asked.worker] = PoolWorker(next(self._ids), [], [])
-        said = asked.pools, asked.steps, asked.is_unchecked
-        has_changed |= said != (known.pools, known.steps, known.is_unchecked)
-        known.pools, known.steps, known.is_unchecked = said
+            known = self.by_name[asked.worker] = PoolWorker(next(self._ids), set(), {*asked.steps})
+        before = len(known.pools), len(known.steps), known.is_unchecked
+        known.pools.update(asked.pools)
+        if not asked.steps:
+            known.steps.clear()
+        elif known.steps:
+            known.steps.update(asked.steps)
+        known.is_unchecked = asked.is_unchecked
         known.slots = max(known.slots, asked.slots)
-        return has_changed
+        return before != (len(known.pools), len(known.steps), known.is_unchecked)
 
     def tick(self) -> None:
         """Forget the step workers that have fallen silent, and what the others have declined."""
@@ -80,7 +84,8 @@ class PoolWorkers:
 
     def can_run(self, pool: str, step: str, declined_by: Set[int]) -> bool:
         """Return whether any step worker has a step, and has not declined the attempt."""
-        return any(one.can_run(pool, step, declined_by) for one in self.by_name.values())
+        able = (one for one in self.by_name.values() if one.can_run(pool, step, declined_by))
+        return any(not one.is_unchecked or self.without_passed([pool]) for one in able)
 
     def without_passed(self, pools: list[str]) -> list[str]:
         """Return the pools in which a step worker that has not passed may take attempts (RP-20)."""

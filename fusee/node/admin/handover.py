@@ -64,12 +64,14 @@ class HandoverBridge:
         return await asyncio.shield(task)
 
     def tick(self) -> None:
-        """Hand over to a healthier or better connected backup (GN-10, PG-5). Call each tick."""
+        """Hand over to a backup that is better suited (GN-10, GN-23, PG-5). Call each tick."""
         if self._node.replica.state.view in self._in_progress:
             return
         policy = self._node.handover_policy
         if (slot := policy.healthier_successor()) is not None:
             self._give_way(slot, policy.health_problem)
+        elif (slot := policy.successor_with_code()) is not None:
+            self._give_way(slot, "this replica lacks the code of some open runs")
         elif (found := policy.better_connected_successor()) is not None:
             self._give_way(*found)
 

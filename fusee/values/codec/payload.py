@@ -122,6 +122,11 @@ class Codec:
             json_source.reset(token)
 
     @property
+    def is_none(self) -> bool:
+        """Whether the annotation allows only None."""
+        return self.annotation is None or self.annotation is type(None)
+
+    @property
     def is_unchecked(self) -> bool:
         """Whether a decoded value, or a part of it, may have any class."""
         return ANY in reachable(self.plan)

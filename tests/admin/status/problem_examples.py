@@ -9,7 +9,7 @@ from fusee.admin.status.group_view import ReasonCode
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.fleets import FleetInfo
-from fusee.base.measurements import ArchiveMeasurements, Measurements
+from fusee.base.measurements import ArchiveMeasurements, Measurements, PoolUsage
 from fusee.base.worker_report import (
     LostWorker,
     SessionCertificate,
@@ -127,6 +127,9 @@ EXAMPLES = {
     ),
     ReasonCode.FLEET_WITHOUT_WORKERS: server(
         is_leaving=False, fleets=[FleetInfo("mail", 0, [], {}, False, [], {}, 1, 1, 60_000, {})]
+    ),
+    ReasonCode.STEPS_WITHOUT_PROCESS: measured(
+        pools={"gpu": PoolUsage(1, 0, 0, stuck=1, stuck_s=60.0, stuck_steps=("embed",))}
     ),
     ReasonCode.APPLICATIONS_MIXED: server(workflows=("order", "invoice")),
     ReasonCode.STORED_CALLS_STUCK: server(is_leaving=False, stuck_calls=StuckCalls(1, "a", "")),
