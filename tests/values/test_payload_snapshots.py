@@ -123,6 +123,24 @@ def test_a_tagged_model_that_is_parsed_once_equals_one_that_is_lifted():
     assert compared > 100
 
 
+@pytest.mark.parametrize("in_model", [True, False], ids=["pydantic", "plain"])
+def test_a_snapshot_without_a_copy_leaves_the_value_alone(in_model):
+    def state(value):
+        return shown(value), mutable_parts(value).keys()
+
+    taken = 0
+    for seed in SEEDS:
+        annotation, values = random_case(seed, in_model)
+        for value in values:
+            with suppress(EncodeError):
+                snapshot = codec_for(annotation, where="value").snapshot
+                if copied := snapshot(value):
+                    taken, before = taken + 1, state(value)
+                    assert snapshot(value, False)[0] == copied[0], f"seed {seed}"
+                    assert state(value) == before, f"seed {seed}"
+    assert taken > 100
+
+
 def keep_the_zone(self, moment):
     return moment, moment, None
 

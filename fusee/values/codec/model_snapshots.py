@@ -350,7 +350,7 @@ class _Builder:
     def _fields(self, items: dict[str, _Part], keys: _Node) -> list[str]:
         """Return the lines that set `fields`, `plains` and `patches` from the `__dict__`."""
         is_flat = all(item.test for item in items.values())
-        body = ["fields = value.__dict__.copy()"]
+        body = ["fields = value.__dict__", "if COPIES: fields = fields.copy()"]
         body.append(unless(f"[*fields] == {self.source.name([*items])}"))
         body.append(f"plains, patches = {'fields, None' if is_flat else 'fields.copy(), {}'}")
         for name, item in items.items():
@@ -387,7 +387,8 @@ class _Builder:
     def _model_state(self, cls: type, fields: _Node, *, allows_extra: bool) -> list[str]:
         """Return the lines that check and copy what a model holds besides its fields."""
         name = self.source.name
-        body = ["extra, given = value.__pydantic_extra__, value.__pydantic_fields_set__.copy()"]
+        body = ["extra, given = value.__pydantic_extra__, value.__pydantic_fields_set__"]
+        body.append("if COPIES: given = given.copy()")
         body.append(unless("type(given) is set and value.__pydantic_private__ is None"))
         known = name({*fields})
         if allows_extra:
@@ -401,7 +402,7 @@ class _Builder:
         body += [
             f"if given != {known}:",
             "    patches = patches or {}; patches['set'] = sorted(given)",
-            f"    if not given < {known}: given &= {known}",
+            f"    if not given < {known}: given = given & {known}",
             "if COPIES:",
             f"    copy = new({name(cls)})",
         ]
@@ -429,7 +430,8 @@ def _steps_at(place: str, plain_place: str, part: _Part, key: str) -> list[str]:
     """Return the lines that do the same for an item of two shallow copies."""
     if part.test:
         return [f"item = {place}", unless(part.test)]
-    return [f"item = {place}", *_steps(part, repr(key)), f"{place}, {plain_place} = item, plain"]
+    stores = f"{plain_place} = plain", f"if COPIES: {place} = item"
+    return [f"item = {place}", *_steps(part, repr(key)), *stores]
 
 
 def _is_key(cls: Any) -> bool:

@@ -135,7 +135,7 @@ class PydanticPlan(Plan):
     def lower(self, value: Any) -> Any:
         if self.simple:
             with suppress(Exception):  # The general path stores the value, or names the fault.
-                return self.snapshot(copies=False)(value)[0]
+                return self.snapshot(copies=True)(value)[0]
         return self._lower_by_reading(value)
 
     def _lower_by_reading(self, value: Any) -> Any:
