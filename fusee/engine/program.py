@@ -14,7 +14,7 @@ import msgspec
 from fusee.base.diagnostics.entry import Finding, Line
 lazy from fusee.journal.machine import Machine
 lazy from fusee.journal.texts import CodeAction
-lazy from fusee.record.kinds import OpKind, Outcome, Started, Status
+lazy from fusee.record.kinds import OpKind, Outcome, QueueOptions, Started, Status
 lazy from fusee.values.codec.signature import CallSignature
 
 
@@ -63,6 +63,13 @@ RELOAD: Final = "reload"
 """As `RunOutcome.hold`: the turn is discarded as for a hold, but the run is replayed at once."""
 
 
+class Requeue(msgspec.Struct, frozen=True):
+    """The queue that the next run of a chain joins after a delay, without a slot (QU-18)."""
+
+    queue: QueueOptions
+    delay_us: int
+
+
 class RunOutcome(msgspec.Struct, frozen=True):
     """How the code of a run ended."""
 
@@ -78,6 +85,7 @@ class RunOutcome(msgspec.Struct, frozen=True):
     """Signals that a wait has received but the code has not read. The next run inherits those that
     no task reads before the end (CN-8).
     """
+    requeue: Requeue | None = None
 
     @property
     def text(self) -> str:

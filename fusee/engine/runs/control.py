@@ -10,8 +10,9 @@ starts no step, and the paths of other runs need no check for that (CT-4). One t
 import msgspec
 from msgspec.structs import replace
 
+from fusee.base.durations import LATEST_US
 from fusee.base.errors import WorkflowTimedOut
-from fusee.engine.program import OpResult, Program, RunOutcome
+from fusee.engine.program import OpResult, Program, Requeue, RunOutcome
 from fusee.engine.runs.run_state import RunControl, RunState, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import ControlState, read_control
@@ -23,6 +24,8 @@ from fusee.record.kinds import (
     Closed,
     Controlled,
     Outcome,
+    Queued,
+    QueueStage,
     Status,
 )
 lazy from fusee.engine.core import Core
@@ -232,14 +235,16 @@ def with_reason(run: RunState, closed: Closed) -> Closed:
     return closed
 
 
-def inherited_records(run: RunState, now_us: int) -> list[AnyRecord]:
+def inherited_records(run: RunState, now_us: int, requeue: Requeue | None) -> list[AnyRecord]:
     """Return the records that pass on the options, the slot and the pending requests (CT-7)."""
-    assert run.control is not None
-    state = run.control.state
+    state = state_of(run)
     records: list[AnyRecord] = []
-    if state.options.deadline_us or state.options.memo or state.options.ancestor_slots:
-        records.append(replace(state.options, at_us=now_us, start_us=0))
-    if state.queued is not None:
+    start_us = min(now_us + requeue.delay_us, LATEST_US) if requeue and requeue.delay_us else 0
+    if start_us or state.options.deadline_us or state.options.memo or state.options.ancestor_slots:
+        records.append(replace(state.options, at_us=now_us, start_us=start_us))
+    if requeue is not None:
+        records.append(Queued(now_us, QueueStage.OUTSIDE, requeue.queue))
+    elif state.queued is not None:
         records += state.kept_slot(now_us)
     if state.next_start is not None:
         records.append(replace(state.next_start, at_us=now_us))

@@ -13,7 +13,7 @@ from typing import Any, Literal
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.base.run_rules import RunRules
-from fusee.engine.program import RunOutcome, detailed
+from fusee.engine.program import Requeue, RunOutcome, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
@@ -28,7 +28,7 @@ IN_HANDLER: ContextVar[Literal["update", "signal"]] = ContextVar("fusee_in_handl
 class Continuation:
     """The next run, with its arguments as they were at the time of the call (CN-9)."""
 
-    __slots__ = ("_log_error", "site", "start")
+    __slots__ = ("_log_error", "requeue", "site", "start")
 
     def __init__(
         self, start: Callable[[], Started] | str, site: str, log_error: Callable[[str], None]
@@ -41,6 +41,8 @@ class Continuation:
         """
         self.site = site
         """The place of the call in the user's code."""
+        self.requeue: Requeue | None = None
+        """Django's tasks set this, so that one that waits has no slot."""
         self._log_error: Callable[[str], None] | None = log_error
 
     def __del__(self) -> None:
@@ -148,4 +150,4 @@ def continuation_outcome(value: Any, site: str, unseen: UnseenSignals) -> RunOut
         hold = detailed(NO_CODE, value.start)
         return RunOutcome(Status.FAILED, b"", CodeAction("continues", what), hold=hold)
     called = CodeAction("returned", "")
-    return RunOutcome(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)
+    return RunOutcome(Status.CONTINUED, b"", called, "", value.start, unseen.numbers, value.requeue)
