@@ -70,7 +70,7 @@ class HttpWorker(StepWorker):
         install_value_diagnostics()
         specs = [step for step in steps.values() if isinstance(step, StepSpec)]
         self._pool = processes = None
-        if settings is not None and (apart := [spec for spec in specs if spec.in_process]):
+        if settings is not None and (apart := {one.name: one for one in specs if one.in_process}):
             self._pool = ProcessPool(loop, settings.step_processes, interceptors, settings)
             processes = ProcessSteps(self._pool, apart, slots)
         functions = Functions(

@@ -7,7 +7,7 @@ the processes. If one of those has taken it, the attempt is given back.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from fusee.api.step_documents import GIVEN_BACK
 from fusee.step_worker.calling import outcome_with
+from fusee.step_worker.serving import ANY_STEP
 lazy from fusee.executor.process_pool import ProcessPool
 lazy from fusee.sdk.step import StepSpec
 lazy from fusee.step_worker.worker_job import WorkerJob
@@ -27,9 +28,9 @@ END_AGAIN_S = 0.05
 class ProcessSteps:
     """The steps of one step worker that run in step processes. Use it on that worker's loop."""
 
-    def __init__(self, processes: ProcessPool, specs: Sequence[StepSpec], slots: int) -> None:
+    def __init__(self, processes: ProcessPool, specs: Mapping[str, StepSpec], slots: int) -> None:
         self._processes = processes
-        self._names = frozenset(spec.name for spec in specs)
+        self._names = frozenset(specs)
         self._slots = slots
         self._running = 0
         self._asked = 0
@@ -39,7 +40,7 @@ class ProcessSteps:
         self._without = 0
         """How many unanswered polls ask only for the other steps."""
         self._may_have_room = asyncio.Event()
-        processes.preload(spec.fn for spec in specs)
+        processes.preload(spec.fn for spec in specs.values())
         processes.on_room.append(self._may_have_room.set)
 
     def _room(self) -> int:
@@ -85,7 +86,7 @@ class ProcessSteps:
 
     def take(self, job: WorkerJob) -> None:
         """Count an attempt that has arrived against the ready processes, until `release`."""
-        if job.name in self._names:
+        if job.name in self._names or ANY_STEP in self._names:
             self._taken.add(job)
 
     def release(self, job: WorkerJob) -> None:

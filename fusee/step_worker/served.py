@@ -11,6 +11,7 @@ from fusee.base.errors import EngineStopped, FuseeError, PayloadError
 from fusee.step_worker.functions import Functions
 from fusee.step_worker.hung import WARN_AFTER_S, report_running
 from fusee.step_worker.process_steps import ProcessSteps
+from fusee.step_worker.serving import ANY_STEP
 from fusee.step_worker.worker import LOGGER, RETRY_S, StepWorker
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.executor.lag_admission import MeasureLag
@@ -55,7 +56,7 @@ class ServedWorker(StepWorker):
     unwind_s = 0.25
 
     def __init__(self, serving: Serving, engine: ServingEngine) -> None:
-        processes, specs = None, [spec for spec in serving.specs if spec.in_process]
+        processes, specs = None, serving.process_specs
         if specs and engine.open_processes is not None:
             processes = ProcessSteps(engine.open_processes(), specs, serving.slots)
         functions = Functions(
@@ -74,7 +75,8 @@ class ServedWorker(StepWorker):
         )
         self._engine = engine
         self._steps = serving.steps
-        self._pools, self._names = list(dict.fromkeys(serving.pools)), sorted(serving.steps)
+        self._pools = list(dict.fromkeys(serving.pools))
+        self._names = [] if ANY_STEP in serving.steps else sorted(serving.steps)
         self._paused_until_s = 0.0
         self._context.run(FOR_POOLS.set, True)
 
@@ -133,7 +135,7 @@ class ServedWorker(StepWorker):
         self._paused_until_s = self._loop.time() + UNREADABLE_S
 
     def _run(self, job: WorkerJob) -> Awaitable[bytes]:
-        return self._functions.run(job, self._steps[job.name])
+        return self._functions.run(job, self._steps[job.name if self._names else ANY_STEP])
 
     def _stop(self, job: WorkerJob, *, is_harmless: bool = False) -> None:
         """Ask a function to stop. One that does not keeps its slot (RP-16)."""

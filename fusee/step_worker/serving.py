@@ -10,6 +10,8 @@ lazy from fusee.step_worker.job import Job
 
 type RunForeign = Callable[[Job], Awaitable[bytes]]
 """Runs an attempt in the program of a host, and returns the outcome."""
+ANY_STEP = ""
+"""Under this name, a `Serving` has the function for all steps of its pools."""
 
 
 class Serving(NamedTuple):
@@ -24,6 +26,12 @@ class Serving(NamedTuple):
     def specs(self) -> list[StepSpec]:
         """The steps whose functions are in this process."""
         return [step for step in self.steps.values() if isinstance(step, StepSpec)]
+
+    @property
+    def process_specs(self) -> dict[str, StepSpec]:
+        """Those of them that have `process=True`, by the names under which they are served."""
+        steps = self.steps.items()
+        return {name: one for name, one in steps if isinstance(one, StepSpec) and one.in_process}
 
 
 def steps_by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, StepSpec]:
