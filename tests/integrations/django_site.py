@@ -57,8 +57,8 @@ class Processes:
         self._processes.append(process)
         return process
 
-    def command(self, **variables):
-        return self.begin("django", "fusee_tasks", **variables)
+    def command(self, *options, **variables):
+        return self.begin("django", "fusee_tasks", *options, **variables)
 
     def kill(self, process):
         if process.returncode is None:
@@ -82,7 +82,9 @@ class Site(Processes):
             self.database["OPTIONS"] = {"transaction_mode": "IMMEDIATE", "timeout": 60}
         self.configure()
 
-    def configure(self, queues=("default",), settings=None, **options):
+    def configure(self, queues=("default",), settings=None, policies=None, **options):
+        """`policies` is the backend's option `queues`."""
+        options = {"concurrency": 2, "queues": policies or {}, **options}
         tasks = {"default": {"BACKEND": BACKEND, "QUEUES": queues, "OPTIONS": options}}
         values = {"DATABASES": {"default": self.database}, "TASKS": tasks, **(settings or {})}
         (self.directory / "settings.json").write_text(json.dumps(values))
@@ -90,13 +92,14 @@ class Site(Processes):
     def migrate(self):
         self.run("django", "migrate", "--run-syncdb")
 
-    def serve(self):
+    def serve(self, **variables):
         """Start gunicorn. Requests wait in the socket's backlog until it is ready."""
         with socket.create_server(("127.0.0.1", 0)) as listener:
             self._url, fd = f"http://127.0.0.1:{listener.getsockname()[1]}", listener.fileno()
             options = f"--bind=fd://{fd}", "--workers=2", "--preload", "--no-control-socket"
             application = "django.core.wsgi:get_wsgi_application()"
-            return self.begin("gunicorn", *options, "--timeout=300", application, pass_fds=[fd])
+            arguments = "gunicorn", *options, "--timeout=300", application
+            return self.begin(*arguments, pass_fds=[fd], **variables)
 
     def post(self, path, **body):
         with _DIRECT.open(f"{self._url}/{path}", json.dumps(body).encode(), timeout=120) as answer:
@@ -109,6 +112,10 @@ class Site(Processes):
 
     def result(self, result_id):
         return self.post("result", result_id=result_id)
+
+    def cancel(self, result_id):
+        answer = self.post("cancel", result_id=result_id)
+        assert not answer, answer
 
     def reached(self, result_id, *statuses):
         """Return a task's result once it has one of the statuses, by default a final one."""
@@ -126,12 +133,15 @@ class Site(Processes):
         return found["value"]
 
     def began(self, title, count=1):
-        """Return the processes in which `publish` has begun, once there are so many."""
+        """Return the commands in which `publish` has begun, once there are so many."""
         return wait_until(
             lambda: [int(one.suffixes[0][1:]) for one in self.directory.glob(f"{title}.*.began")],
             lambda pids: len(pids) >= count,
             every_s=0.02,
         )
+
+    def notes(self):
+        return (self.directory / "notes").read_text().splitlines()
 
     def go(self):
         (self.directory / "go").touch()

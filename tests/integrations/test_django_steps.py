@@ -43,8 +43,8 @@ def test_a_step_process_uses_the_database_of_the_test_runner(site):
 
 
 @on_sqlite
-def test_a_step_process_is_left_alone_if_the_settings_have_no_module(site):
-    assert result_of(site, "asks", "configured") is False
+def test_a_step_process_gets_settings_that_have_no_module(site):
+    assert result_of(site, "asks", "configured") is True
 
 
 @on_sqlite

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 from contextlib import closing
+from functools import partial
 
 import pytest
 import sqlalchemy as sa
@@ -76,7 +77,7 @@ def test_tasks_have_the_results_that_django_describes(site, url):
         ((error, traceback),) = site.reached(failed := site.enqueue("fail", how))["errors"]
         assert error == name
         assert text in traceback
-    notes = [line.split() for line in (site.directory / "notes").read_text().splitlines()]
+    notes = [line.split() for line in site.notes()]
     for result_id, end in [(echo, "SUCCESSFUL"), (failed, "FAILED")]:
         signalled = [status for one, status in notes if one == result_id]
         assert signalled == ["READY", "RUNNING", end]
@@ -115,7 +116,6 @@ def test_priorities_delays_and_the_actions_of_an_operator(site, url):
 
 
 def test_every_committed_task_runs_across_kills(site, url):
-    site.configure(concurrency=2)
     site.migrate()
     web, command = site.serve(), site.command()
     finished = site.enqueue("clock")
@@ -142,32 +142,144 @@ def test_every_committed_task_runs_across_kills(site, url):
     assert not list(site.directory.glob("never.*"))
 
 
-def test_a_deploy_lets_tasks_finish_and_a_task_that_came_too_early_can_be_retried(site):
-    site.configure(queues=["default", "mail"], engine={"drain": "2m"})
+def test_a_deploy_lets_tasks_finish_and_a_task_that_came_too_early_waits_without_a_slot(site):
+    site.configure(queues=["default", "mail"], concurrency=1, engine={"drain": "2m"})
     site.migrate()
-    site.serve()
+    web = site.serve()
     old = site.command(BLOG_BUILD="old")
-    early = site.enqueue("added")
-    ((error, traceback),) = site.reached(early)["errors"]
-    assert error.startswith("InvalidTask")
-    assert "blog.tasks.added is no task" in traceback
+    early = [site.enqueue("added"), site.enqueue("greet", "Ann", "hey"), site.enqueue("added")]
+    assert site.value(site.enqueue("greet", "Ben")) == "hi Ben"
+    mistake = site.reached(site.enqueue("greet"))
+    assert mistake["errors"][0][0] == "TypeError"
+    wait_until(lambda: "blog.tasks.added is no task" in fusee(site, "runs", "show", early[0]))
+    site.cancel(unwanted := early.pop())
+    assert site.reached(unwanted)["errors"][0][0] == "WorkflowCancelled"
     running = site.enqueue("publish", "a", post="a")
     site.began("a")
+    in_removed_queue = site.enqueue("echo", queue_name="mail")
 
+    site.kill(web)
+    site.serve(BLOG_BUILD="old")
+    waiting = [site.result(one) for one in early]
+    assert [(one["status"], one["task"], one["attempts"]) for one in waiting] == [
+        ("READY", "added", 0),
+        ("READY", "greet", 0),
+    ]
     old.send_signal(signal.SIGTERM)
     wait_until(lambda: site.result(running)["status"] == "EngineError", every_s=0.05)
     site.go()
     assert old.wait(120) == 0
-    in_removed_queue = site.enqueue("echo", queue_name="mail")
     site.configure()
     site.command()
 
     assert site.value(running) == 1
     assert site.began("a") == [old.pid]
     assert site.value(in_removed_queue) == [[], {}]
-    fusee(site, "runs", "retry", early)
-    assert site.value(early) == "new"
-    assert "plain was called" not in (site.directory / "notes").read_text()
+    assert [site.value(one) for one in early] == ["new", "hey Ann"]
+    assert [site.result(one)["attempts"] for one in early] == [1, 1]
+    assert not site.result(early[0])["errors"]
+    assert "plain was called" not in site.notes()
+
+
+def test_commands_take_only_their_own_backends_queues_and_tasks(site):
+    engine = {"dir": f"fusee+unix://{site.directory}/data/server.sock"}
+    backend = {"BACKEND": BACKEND, "QUEUES": [], "OPTIONS": {"engine": engine, "concurrency": 1}}
+    site.configure(settings={"TASKS": {"default": backend, "second": backend}})
+    site.migrate()
+    site.serve()
+    site.begin("fusee.cli", "server", "--dir", "data")
+    site.command("--queue=default", BLOG_MACHINE="old", BLOG_BUILD="old")
+    gpu = site.enqueue("place", queue_name="gpu")
+    assert site.value(site.enqueue("place"))[0] == "old"
+    assert site.result(gpu)["status"] == "READY"
+
+    second = site.command("--backend=second", "--threads", BLOG_MACHINE="second")
+    other = site.enqueue("place", backend="second", queue_name="any name")
+    read = partial(site.post, "result", result_id=other, backend="second")
+    assert wait_until(lambda: read().get("value"), every_s=0.1) == ["second", second.pid]
+    assert site.result(gpu)["status"] == "READY"
+    command = site.command("--queue=gpu", "--queue=default", BLOG_MACHINE="gpu")
+    machine, pid = site.value(gpu)
+    assert (machine, pid != command.pid) == ("gpu", True)
+
+    added = [site.enqueue("added") for _ in range(6)]
+    assert [site.value(one) for one in added] == 6 * ["new"]
+    later = [site.enqueue("place", queue_name="gpu") for _ in range(6)]
+    assert {site.value(one)[0] for one in later} == {"gpu"}
+
+
+def test_a_task_that_kills_its_process_or_overruns_fails_alone(site):
+    once, short = {"at_most_once": True, "retry": {}}, {"timeout": "2s"}
+    site.configure(["default", "once", "short"], policies={"once": once, "short": short})
+    site.migrate()
+    site.serve()
+    site.command()
+    neighbour = site.enqueue("publish", "a", post="a")
+    site.began("a")
+
+    fatal, single = site.enqueue("die", "x"), site.enqueue("die", "y", queue_name="once")
+    endless = site.enqueue("publish", "b", queue_name="short")
+
+    for one in (fatal, single):
+        assert [name for name, _ in site.reached(one)["errors"]] == ["ChildProcessError"]
+    assert (site.notes().count("x dies"), site.notes().count("y dies")) == (3, 1)
+    assert site.reached(endless)["errors"][0][0] == "StepTimeout"
+    processes = [f"/proc/{one.suffixes[1][1:]}" for one in site.directory.glob("b.*.began")]
+    wait_until(lambda: not any(map(os.path.exists, processes)))
+    site.go()
+    assert site.value(neighbour) == 1
+    assert len(site.began("a")) == 1
+
+
+def test_retries_wait_without_a_slot_and_keep_their_key(site):
+    quick, slow = {"retry": {"initial": 0.1}}, {"retry": {"initial": "1h"}}
+    tasks = {"blog.tasks.die": {"retry": {"attempts": 2, "initial": 0}}, "blog.tasks.fail": slow}
+    site.configure(concurrency=1, policies={"default": quick}, tasks=tasks)
+    site.migrate()
+    site.serve()
+    site.command()
+    waiting = site.enqueue("fail", "raise")
+    third, never, final = (site.enqueue("flaky", *args) for args in [(2,), (3,), (1, True)])
+
+    assert site.value(third) == [f"{third}/1/1", 3, 2]
+    done = site.result(third)
+    assert (done["attempts"], [name for name, _ in done["errors"]]) == (3, 2 * ["Rejected"])
+    errors = site.reached(never)["errors"]
+    assert [name for name, _ in errors] == 3 * ["Rejected"]
+    assert all(f"attempt {number}" in text for number, (_, text) in enumerate(errors, 1))
+    assert [name for name, _ in site.reached(final)["errors"]] == ["Missing"]
+    assert site.reached(site.enqueue("die", "x"))["attempts"] == 2
+    found = site.result(waiting)
+    assert (found["status"], found["attempts"], len(found["errors"])) == ("READY", 1, 1)
+    site.cancel(waiting)
+    assert [name for name, _ in site.reached(waiting)["errors"]] == [
+        "Rejected",
+        "WorkflowCancelled",
+    ]
+
+
+def test_code_cancels_a_task_in_the_outbox_in_its_queue_and_in_its_process(site, url):
+    site.configure(concurrency=1)
+    site.migrate()
+    site.serve()
+    unsent = site.enqueue("publish", "never", run_after=time.time() + 3600)
+    site.cancel(unsent)
+    assert site.result(unsent)["status"] == "FAILED"
+    site.command()
+    running, queued = site.enqueue("publish", "a"), site.enqueue("publish", "never")
+    last = site.enqueue("echo")
+    site.began("a")
+
+    site.cancel(queued)
+    site.cancel(running)
+
+    assert site.value(last) == [[], {}]
+    site.cancel(last)
+    assert site.result(last)["status"] == "SUCCESSFUL"
+    wait_for_delivery(url)
+    for one in (unsent, queued, running):
+        assert [name for name, _ in site.reached(one)["errors"]] == ["WorkflowCancelled"]
+    assert not list(site.directory.glob("never.*"))
 
 
 def test_a_second_backend_has_its_own_database_and_engine(site, url):
@@ -260,7 +372,9 @@ def test_celery_can_import_the_module_tasks_where_django_has_no_tasks():
     ("options", "advice"),
     [
         ({"workers": 4}, "the options are concurrency, database, engine"),
-        ({"queues": []}, "QUEUES must list"),
+        ({"queues": "mail"}, "QUEUES is a list"),
+        ({"policies": {"mail": {}}}, "'mail', which is not in QUEUES"),
+        ({"tasks": {"blog.tasks.echo": {"retries": 3}}}, "has no option 'retries'"),
         ({"engine": {"directory": "x"}}, "unknown setting 'directory'"),
         ({"settings": {"TASKS": {"default": DUMMY}}}, "set TASKS['default']['BACKEND']"),
         ({}, "manage.py migrate"),

@@ -2,40 +2,31 @@
 
 import os
 import re
-from collections.abc import Mapping
+import time
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from typing import Any
 
 import msgspec
 from django.apps import apps
-from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.db import DEFAULT_DB_ALIAS, transaction
+from django.db import transaction
+from msgspec.structs import replace
 
 import fusee
-from fusee.api.requests import JournalPageRequest, ResultRequest, ShowRequest
+from fusee.api.requests import ControlRequest
+from fusee.base.names import check_name
 from fusee.integrations.django.tasks import api
-from fusee.integrations.django.tasks.link import Link
-from fusee.integrations.django.tasks.workflow import (
-    Call,
-    as_json,
-    find_task,
-    result_of,
-    run_task,
-    task_error,
-    with_value,
-)
-lazy from fusee.engine.reports.describe import RunInfo
+from fusee.integrations.django.tasks.call import Call, as_json, find_task, result_of
+from fusee.integrations.django.tasks.execution import mismatch_of
+from fusee.integrations.django.tasks.link import ANSWER_S, Link
+from fusee.integrations.django.tasks.options import OPTIONS, check_options, policy_of
+from fusee.integrations.django.tasks.results import decoded, result_of_row, result_of_run
+from fusee.integrations.django.tasks.workflow import pool_of, run_task
 
-OPTIONS: dict[str, Any] = {"concurrency": 8, "database": DEFAULT_DB_ALIAS, "engine": {}}
-"""The options of a backend, with their defaults."""
 _RESULT_ID = re.compile(r"task-[0-9a-f]{32}")
-_ENDINGS = {
-    fusee.RunStatus.CANCELLED: "fusee.WorkflowCancelled",
-    fusee.RunStatus.TERMINATED: "fusee.WorkflowTerminated",
-    fusee.RunStatus.TIMED_OUT: "fusee.WorkflowTimedOut",
-}
+_MEMO_FIELDS = "task", "backend", "queue", "priority", "enqueued_at", "run_after"
+_DELIVERY_POLL_S = 0.05
 _links: dict[str, Link] = {}
 """By a backend's alias and options. Django creates a backend for each thread or request."""
 
@@ -44,11 +35,12 @@ class Backend(api.BaseTaskBackend):
     """A backend for `django.tasks`. Name it in the setting `TASKS`; Django creates it.
 
     A task is enqueued if, and only if, the current transaction commits. `manage.py fusee_tasks`
-    runs each task at least once.
+    runs each task at least once, unless it has the option `at_most_once`.
 
     Args:
         alias: The backend's key in `TASKS`.
-        params: Its entry there. `OPTIONS` may have `concurrency`, `database` and `engine`.
+        params: Its entry there. `OPTIONS` may have `concurrency`, `database`, `engine`, `queues`
+            and `tasks`.
 
     Raises:
         ImproperlyConfigured: An option is invalid, or Fusee's app is not installed.
@@ -62,8 +54,14 @@ class Backend(api.BaseTaskBackend):
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)  # pyright: ignore[reportUnknownMemberType]
         self._options = OPTIONS | params.get("OPTIONS", {})
+        names, concurrency = params.get("QUEUES", ["default"]), self._options["concurrency"]
         try:
-            self._queues = _checked_queues(params.get("QUEUES", ["default"]), self._options)
+            check_options(self._options, names)
+            listed = names or ["default", *self._options["queues"]]
+            self._queues = {name: fusee.Queue(name, concurrency=concurrency) for name in listed}
+            self._unlisted = None
+            if not names:  # The engine knows its queues in advance, so other names are keys of one.
+                self._unlisted = fusee.Queue(pool_of(alias), concurrency_per_key=concurrency)
         except (TypeError, ValueError) as error:
             raise ImproperlyConfigured(f"TASKS[{alias!r}]: {error}") from None
 
@@ -73,14 +71,27 @@ class Backend(api.BaseTaskBackend):
         find_task(task.module_path)
         now, result_id = datetime.now(UTC), f"task-{os.urandom(16).hex()}"
         due = None if task.run_after is None else task.run_after.astimezone(UTC)
-        call = Call(task.module_path, self.alias, task.queue_name, int(task.priority), now, due)
         args, kwargs = as_json(args), as_json(kwargs)
+        name = check_name(task.queue_name, what="name of a queue")
+        policy = policy_of(self.alias, name, task.module_path)
+        call = Call(
+            task.module_path,
+            self.alias,
+            name,
+            int(task.priority),
+            now,
+            due,
+            is_listed=name in self._queues,
+            fits=not mismatch_of(task, args, kwargs),
+            timeout_s=policy.timeout_s,
+            at_most_once=policy.at_most_once,
+        )
         result = result_of(result_id, call, args, kwargs, api.TaskResultStatus.READY)
         outbox = self._link().database.options(
-            queue=self._queues[call.queue],
+            queue=self._queues.get(name) or (self._unlisted and self._unlisted.key(name)),
             priority=call.priority,
             delay=max((due or now) - now, timedelta(0)),
-            memo=msgspec.to_builtins(call),
+            memo=msgspec.to_builtins({field: getattr(call, field) for field in _MEMO_FIELDS}),
         )
         with transaction.atomic(self._options["database"]):
             outbox.start(run_task, result_id, call, args, kwargs)
@@ -93,19 +104,52 @@ class Backend(api.BaseTaskBackend):
             raise api.TaskResultDoesNotExist(result_id)
         # The outbox comes first, because the relay deletes a row only after its run has started.
         if (found := self._link().database.find(result_id)) is not None:
-            start, refusal = found
-            if not refusal:
-                return result_of(result_id, *_decoded(start.input), api.TaskResultStatus.READY)
-            errors = [task_error("fusee.EngineError", f"the engine refused the task: {refusal}")]
-            failed = api.TaskResultStatus.FAILED
-            return result_of(result_id, *_decoded(start.input), failed, errors=errors)
+            return result_of_row(*found)
         try:
-            return _result_of_run(self._link(), result_id)
+            return result_of_run(self._link(), result_id)
         except fusee.RunNotFound:
             raise api.TaskResultDoesNotExist(result_id) from None
 
+    def cancel(self, result: api.TaskResult[Any]) -> None:
+        """Cancel a task, which Django then reports as `FAILED`. A finished one stays as it is.
+
+        A task that waits never runs. The process of a running one is killed after two seconds.
+
+        Args:
+            result: What `enqueue` or `get_result` has returned.
+
+        Raises:
+            TaskResultDoesNotExist: There is no such task.
+            EngineError: The task has left the outbox, and no engine answers.
+        """
+        link, until_s = self._link(), time.monotonic() + ANSWER_S
+        while (found := link.database.find(result.id)) is not None:
+            start, refusal = found
+            if refusal:
+                return
+            with transaction.atomic(self._options["database"]):
+                if link.database.take_back(result.id):
+                    call, args, kwargs = decoded(start.input)
+                    # Its run only keeps the result, so it needs no queue and no delay.
+                    cancelled = replace(call, stage="cancelled")
+                    link.database.start(run_task, result.id, cancelled, args, kwargs)
+                    return
+            with suppress(fusee.RunNotFound):
+                _cancel_run(link, result.id)
+                return
+            if time.monotonic() > until_s:
+                raise fusee.EngineError(f"the task {result.id} is being delivered; try again")
+            time.sleep(_DELIVERY_POLL_S)
+        try:
+            _cancel_run(link, result.id)
+        except fusee.RunNotFound:
+            raise api.TaskResultDoesNotExist(result.id) from None
+
+    def _engine_queues(self) -> list[fusee.Queue]:
+        return [*self._queues.values(), *filter(None, [self._unlisted])]
+
     def _link(self) -> Link:
-        key = f"{self.alias} {self._options}"
+        key = f"{self.alias} {self._options['database']} {self._options['engine']}"
         if key not in _links:
             if not apps.is_installed("fusee.integrations.django"):
                 raise ImproperlyConfigured(
@@ -116,56 +160,6 @@ class Backend(api.BaseTaskBackend):
         return _links[key]
 
 
-def _checked_queues(names: Any, options: dict[str, Any]) -> dict[str, fusee.Queue]:
-    """Check the options, and return the queues by name. Raises `ValueError` or `TypeError`."""
-    for name in options.keys() - OPTIONS.keys():
-        raise ValueError(f"there is no option {name!r}; the options are {', '.join(OPTIONS)}")
-    if options["database"] not in settings.DATABASES:
-        raise ValueError(f"the option database names {options['database']!r}, not in DATABASES")
-    if not isinstance(options["engine"], Mapping):
-        raise TypeError("the option engine is a dict of Fusee's settings, such as {'dir': 'tasks'}")
-    if not names or isinstance(names, str):
-        raise ValueError("QUEUES must list the name of every queue, such as ['default', 'mail']")
-    return {name: fusee.Queue(name, concurrency=options["concurrency"]) for name in names}
-
-
-def _decoded(data: bytes) -> tuple[Call, list[Any], dict[str, Any]]:
-    """Return the input of a run, or that of its step."""
-    args, kwargs = run_task.signature.decode_call(data)
-    given = dict(zip(("call", "args", "kwargs"), args, strict=False)) | kwargs
-    return given["call"], given["args"], given["kwargs"]
-
-
-def _result_of_run(link: Link, result_id: str) -> api.TaskResult[Any]:
-    info, journal = link.call(ShowRequest(result_id, None, with_journal=True))
-    if info.workflow != run_task.name:
-        raise api.TaskResultDoesNotExist(result_id)
-    step = next((entry for entry in journal if entry.position == 1), None)
-    given = _waiting_input(link, info) if step is None else _decoded(step.input.encode())
-    started_at = None if step is None else step.at
-    result = partial(
-        result_of, result_id, *given, started_at=started_at, finished_at=info.closed_at
-    )
-    status = api.TaskResultStatus
-    if info.status is fusee.RunStatus.RUNNING:
-        waits = step is None or info.state == "queued"
-        return result(status.READY if waits else status.RUNNING)
-    if info.status is fusee.RunStatus.COMPLETED:
-        _, closed = link.call(ResultRequest(result_id, info.ordinal, is_exact=True))
-        value = run_task.signature.result_codec.decode_stored(closed.payload)
-        return with_value(result(status.SUCCESSFUL), value)
-    if info.status is fusee.RunStatus.FAILED and (failure := info.failure) is not None:
-        error = task_error(f"{failure.module}.{failure.type}", str(failure))
-    else:
-        text = f"the run has ended as {info.status}: {info.close_reason or 'no reason was given'}"
-        error = task_error(_ENDINGS.get(info.status, "fusee.WorkflowFailed"), text)
-    return result(status.FAILED, errors=[error])
-
-
-def _waiting_input(link: Link, info: RunInfo) -> tuple[Call, list[Any], dict[str, Any]]:
-    """Return the input of a run that has no step yet. The engine shortens a large one."""
-    page = link.call(JournalPageRequest(info.id, info.ordinal, 1, 1))
-    try:
-        return _decoded(page.input.encode())
-    except fusee.PayloadError:
-        return msgspec.convert(info.memo, Call), [], {}
+def _cancel_run(link: Link, result_id: str) -> None:
+    with suppress(fusee.WorkflowFinished):
+        link.call(ControlRequest(result_id, None, "cancel", request_id=os.urandom(16)))

@@ -15,12 +15,12 @@ from fusee.admin.encryption import ask_encrypted
 from fusee.admin.messages import CallResult, Refusal, RefusalKind, SendCall
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.api.requests import Request, StartRequest
-from fusee.base.errors import ConfigError, EngineError, KeyMissing, RunNotFound
+from fusee.base.errors import ConfigError, EngineError, KeyMissing, RunNotFound, WorkflowFinished
 from fusee.embed.arguments import is_server_url, resolve_cipher
 from fusee.embed.engine import Engine
 from fusee.integrations.database import OUTBOX_NAMES
 from fusee.integrations.django import Database
-from fusee.integrations.outbox import Outbox, OutboxRequest, Row
+from fusee.integrations.outbox import MARK, Outbox, OutboxRequest, Row
 from fusee.io.host import fork
 from fusee.runtime.config import MEMORY, EngineConfig
 from fusee.runtime.config_loader import load_config
@@ -29,6 +29,7 @@ ANSWER_S = 10.0
 """How long a request waits for the engine on this host."""
 _ERRORS: dict[str, type[Exception]] = {
     RefusalKind.NOT_FOUND: RunNotFound,
+    RefusalKind.FINISHED: WorkflowFinished,
     RefusalKind.KEY_MISSING: KeyMissing,
 }
 
@@ -64,6 +65,14 @@ class TaskDatabase(Database):
                 return request, row.error if is_refused else ""
         return None
 
+    def take_back(self, workflow_id: str) -> bool:
+        """Delete a start unless it may have reached the engine; return whether it is deleted."""
+        model: Any = apps.get_model("fusee", "OutboxRow")
+        rows = model.objects.using(self._using).exclude(error__contains=MARK)
+        rows = rows.filter(outbox=self._outbox.name, workflow_id=workflow_id, lease="")
+        # `delete()` may select first, and would then delete a row that a relay has leased since.
+        return bool(rows._raw_delete(self._using))
+
 
 class Link:
     """The configuration of a backend's engine, and the ways to it. Any thread may use it."""
@@ -82,7 +91,7 @@ class Link:
         fork.call_in_child(self._forget_client)
 
     def call[R](self, request: Request[R]) -> R:
-        """Execute a request that changes nothing. Raises `RunNotFound` or `EngineError`."""
+        """Execute a request. Raises `RunNotFound` or `EngineError`."""
         if not is_server_url(self.config):
             return self._call_owner(request)
         client = self._open_client()
@@ -95,7 +104,7 @@ class Link:
                 answer = ask_encrypted(self._cipher, SendCall(request), owner.ask)
         except (NoOwner, OwnerLost, OSError) as error:
             raise EngineError(
-                f"the result of a task cannot be read now: {error}. `manage.py fusee_tasks` must"
+                f"no engine of the tasks answers now: {error}. `manage.py fusee_tasks` must"
                 " run on this host as this user, or else the setting dir must name a server"
             ) from error
         if isinstance(answer, Refusal):

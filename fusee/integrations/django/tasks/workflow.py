@@ -1,151 +1,118 @@
-"""The one workflow that runs every task, as its only step.
+"""The one workflow that runs every task, as a step of its backend's pool.
 
-Its name, its input and its operations are stored, so they must stay compatible.
+Any command may own the run. The pool's steps are named after the queues, so only a command of the
+right backend and queue calls the task.
+
+    new ── a command hands it back ──> handed_back ── a command could call it ──> accepted
+     ^                                      ^                                        │
+     └── a retry, from new or accepted      └───────── that command is gone ─────────┘
+
+Each arrow is a new run of the same ID, which gives up its slot and joins a queue again (QU-18). A
+task that waits for a retry or for its code therefore holds up no other. The workflow's name, its
+input and its operations are stored, so they must stay compatible.
 """
 
-import json
-from collections.abc import Sequence
-from dataclasses import replace
-from datetime import datetime
-from traceback import format_exception
-from typing import Any
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Any, cast
 
-import msgspec
-from django.conf import settings
-from django.db import close_old_connections
-from django.utils import timezone
-from django.utils.module_loading import import_string
+from msgspec.structs import replace
 
 import fusee
+from fusee.base.limits import QUEUE_NAMES_MAX
 from fusee.base.names import storable_name
-from fusee.integrations.django.tasks import api
+from fusee.engine.program import Requeue
+from fusee.integrations.django.tasks.call import Call, described
+from fusee.integrations.django.tasks.execution import (
+    TaskAccepted,
+    TaskHandedBack,
+    TaskRetried,
+    execute,
+    retry_delay_s,
+)
+from fusee.integrations.django.tasks.options import policy_of
+from fusee.record.kinds import QueueOptions
+from fusee.sdk.queues import key_hash
+lazy from fusee.sdk.ops.continue_as_new import Continuation
 
-WORKER_ID = "fusee"
-"""Django counts attempts by these IDs. A call that repeats an interrupted one is no new attempt."""
-
-
-class Call(msgspec.Struct, frozen=True):
-    """One enqueued call of a task, without its arguments. It is also the memo of the run."""
-
-    task: str
-    """The import path of the task."""
-    backend: str
-    queue: str
-    priority: int
-    enqueued_at: datetime
-    run_after: datetime | None = None
+HANDED_BACK = fusee.Queue("django.handed-back", concurrency_per_key=100)
+"""Where tasks wait for a command that can call them. So many of each task stay in memory."""
+ACCEPTED_WAIT_S = 1.0
+"""How long a task keeps its slot for the command that has said that it could call it. That command
+may only be busy, so the time doubles with each acceptance."""
+AFTER_DEATH = fusee.Retry(3, initial=0.2, on=(ChildProcessError,))
+"""A step process may have been killed through no fault of its task."""
+ERRORS_MAX, TRACEBACK_CHARS_MAX = 10, 4_000
+"""How much a call keeps of its failed attempts."""
 
 
 @fusee.workflow(name="django.task")
 async def run_task(
     ctx: fusee.Context, call: Call, args: list[Any], kwargs: dict[str, Any]
 ) -> object:
-    """Run a task in a step that has the task's name."""
-    return await ctx.step(storable_name(call.task), execute, call, args, kwargs)
+    """Make one attempt of a task, or wait for a command that can."""
 
+    def again(changed: Call, delay_s: float = 0.0) -> object:
+        following = cast("Continuation", ctx.continue_as_new(changed, args, kwargs))
+        following.requeue = Requeue(_place_of(changed), int(delay_s * 1e6))
+        return following
 
-def execute(call: Call, args: list[Any], kwargs: dict[str, Any]) -> Any:
-    """Call a task, and send Django's signals. Its connections end as those of a request do."""
-    result_id = fusee.current_step().key.partition("/")[0]
-    status = api.TaskResultStatus
-    now = timezone.now()
-    running: Any = result_of(result_id, call, args, kwargs, status.RUNNING, started_at=now)
-    signals: Any = api.signals
-    task, sender = running.task, running.task.get_backend().__class__
-    context = [api.TaskContext(task_result=running)] if task.takes_context else []
-    close_old_connections()
-    try:
-        # A receiver that raises must not change the outcome. Django logs its error.
-        signals.task_started.send_robust(sender, task_result=running)
-        value = as_json(task.call(*context, *running.args, **running.kwargs))
-    except BaseException as error:
-        path = f"{type(error).__module__}.{type(error).__qualname__}"
-        errors = [task_error(path, "".join(format_exception(error)))]
-        failed = replace(running, status=status.FAILED, finished_at=timezone.now(), errors=errors)
-        signals.task_finished.send_robust(sender, task_result=failed)
-        if isinstance(error, Exception):
-            raise
-        # `sys.exit()` in a step would close the engine, and so stop all other tasks.
-        raise RuntimeError(f"the task raised {error!r}") from error
-    else:
-        done = replace(running, status=status.SUCCESSFUL, finished_at=timezone.now())
-        signals.task_finished.send_robust(sender, task_result=with_value(done, value))
-        return value
-    finally:
-        close_old_connections()
-
-
-def as_json(value: object) -> Any:
-    """Return a value as it comes back from JSON. Raises `TypeError` or `ValueError`."""
-    return json.loads(json.dumps(api.normalize_json(value)))
-
-
-def find_task(path: str) -> api.Task[..., Any]:
-    """Import a task. Raises `InvalidTask`, so that a start cannot name any other function."""
-    try:
-        task: Any = import_string(path)
-    except ImportError as error:
-        raise api.InvalidTask(
-            f"the task {path} cannot be imported: {error}; a task must keep its name while it is"
-            " enqueued, and the command fusee_tasks must be deployed before the code that"
-            " enqueues it"
-        ) from error
-    is_task = issubclass(type(task), api.Task)
-    if not is_task:
-        raise api.InvalidTask(f"{path} is no task; put @task directly above its definition")
-    found: api.Task[..., Any] = task
-    return found
-
-
-def result_of(
-    result_id: str,
-    call: Call,
-    args: list[Any],
-    kwargs: dict[str, Any],
-    status: api.TaskResultStatus,
-    *,
-    started_at: datetime | None = None,
-    finished_at: datetime | None = None,
-    errors: Sequence[api.TaskError] = (),
-) -> api.TaskResult[Any]:
-    """Return Django's description of a call. Raises `InvalidTask`."""
-    backend: Any = api.task_backends[call.backend]
-    task = find_task(call.task).using(
-        priority=call.priority,
-        # The engine drains a queue that the settings no longer list, but Django refuses its name.
-        queue_name=call.queue if call.queue in backend.queues else None,
-        run_after=_as_configured(call.run_after),
-        backend=call.backend,
+    if call.stage == "cancelled":
+        await ctx.external(ctx.info.id).cancel("it was cancelled in the outbox")
+        await ctx.condition(lambda: False)
+    policy, is_check = policy_of(call.backend, call.queue, call.task), call.stage == "handed_back"
+    is_once = not is_check and (call.at_most_once or policy.at_most_once)
+    wait_s = ACCEPTED_WAIT_S * 2 ** (call.acceptances - 1) if call.stage == "accepted" else None
+    attempt = ctx.options(
+        name=storable_name(call.task),
+        pool=pool_of(call.backend),
+        pool_timeout=wait_s,
+        retry=None if is_once else AFTER_DEATH,
+        timeout=None if is_check else call.timeout_s or policy.timeout_s,
+        at_most_once=is_once,
     )
-    return api.TaskResult(
-        task=task,
-        id=result_id,
-        status=status,
-        enqueued_at=_as_configured(call.enqueued_at),
-        started_at=_as_configured(started_at),
-        last_attempted_at=_as_configured(started_at),
-        finished_at=_as_configured(finished_at),
-        args=args,
-        kwargs=kwargs,
-        backend=call.backend,
-        errors=list(errors),
-        worker_ids=[] if started_at is None else [WORKER_ID],
-    )
+    try:
+        return await attempt.step(_step_of(call.queue), call, args, kwargs)
+    except TaskAccepted:
+        return again(replace(call, stage="accepted", acceptances=call.acceptances + 1))
+    except TaskHandedBack, fusee.PoolTimeout:
+        return again(replace(call, stage="handed_back"))
+    except TaskRetried as retried:
+        return again(_after_failure(call, *retried.args[1:]), retried.args[0])
+    except (fusee.StepTimeout, fusee.StepWorkerLost, fusee.RetriesExhausted) as lost:
+        is_death = isinstance(last := getattr(lost, "last", None), ChildProcessError)
+        error = last if is_death else lost
+        now_s = ctx.now().timestamp()
+        if is_once or (delay_s := retry_delay_s(call, error, now_s, ctx.rng)) is None:
+            raise error from None
+        return again(_after_failure(call, *described(error)), delay_s)
 
 
-def with_value(result: api.TaskResult[Any], value: object) -> api.TaskResult[Any]:
-    """Set the return value. A result is frozen, and its constructor does not take one."""
-    object.__setattr__(result, "_return_value", value)
-    return result
+def _after_failure(call: Call, path: str, text: str) -> Call:
+    errors = (*call.errors, (path, text[-TRACEBACK_CHARS_MAX:]))[-ERRORS_MAX:]
+    return replace(call, stage="new", acceptances=0, attempt=call.attempt + 1, errors=errors)
 
 
-def task_error(class_path: str, text: str) -> api.TaskError:
-    """Return Django's description of an error."""
-    return api.TaskError(exception_class_path=class_path, traceback=text)
+def _place_of(call: Call) -> QueueOptions:
+    """Return the queue of the engine in which a call waits."""
+    if call.stage == "handed_back":
+        key = key_hash(f"{call.backend} {call.queue} {call.task}")
+        return QueueOptions(HANDED_BACK.name, key, call.priority)
+    if call.is_listed:
+        return QueueOptions(call.queue, 0, call.priority)
+    return QueueOptions(pool_of(call.backend), key_hash(call.queue), call.priority)
 
 
-def _as_configured(time: datetime | None) -> datetime | None:
-    """Return a time in the form of `timezone.now()`, which is naive without `USE_TZ`."""
-    if time is None or settings.USE_TZ or timezone.is_naive(time):
-        return time
-    return timezone.make_naive(time, timezone.get_default_timezone())
+def pool_of(backend: str) -> str:
+    """Return the name of a backend's pool. The queue for its unlisted names has it too."""
+    return f"django.tasks.{backend}"
+
+
+@lru_cache(QUEUE_NAMES_MAX)
+def _step_of(queue: str) -> Callable[[Call, list[Any], dict[str, Any]], Any]:
+    """Declare `execute` under the name of a queue."""
+
+    def in_queue(call: Call, args: list[Any], kwargs: dict[str, Any]) -> Any:
+        return execute(call, args, kwargs)
+
+    return fusee.step(name=queue)(in_queue)

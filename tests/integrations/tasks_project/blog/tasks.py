@@ -68,11 +68,33 @@ def fail(how):
 @task
 def publish(title):
     """Wait for the file `go`, and then publish a post that the view has written."""
-    Path(f"{title}.{os.getpid()}.began").touch()
+    Path(f"{title}.{os.getppid()}.{os.getpid()}.began").touch()
     while not Path("go").exists():
-        fusee.current_step().raise_if_cancelled()
         time.sleep(0.02)
     return Post.objects.filter(title=title).update(title=f"published {title}")
+
+
+@task
+def place():
+    return [os.environ.get("BLOG_MACHINE"), os.getpid()]
+
+
+@task
+def die(name):
+    note(f"{name} dies")
+    os.kill(os.getpid(), 9)
+
+
+class Missing(LookupError):
+    pass
+
+
+@task(takes_context=True)
+def flaky(context, failures, is_final=False):
+    if context.attempt <= failures:
+        raise (Missing if is_final else Rejected)(f"attempt {context.attempt}")
+    step = fusee.current_step()
+    return [step.key, step.attempt, len(context.task_result.errors)]
 
 
 def plain():
@@ -85,5 +107,13 @@ if os.environ.get("BLOG_BUILD") != "old":
     def added():
         return "new"
 
+    @task
+    def greet(name, greeting="hello"):
+        return f"{greeting} {name}"
+
 else:
     added = plain
+
+    @task
+    def greet(name):
+        return f"hi {name}"

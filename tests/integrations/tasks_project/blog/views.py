@@ -34,6 +34,12 @@ def result(result_id, backend="default"):
     }
 
 
+def cancel(result_id):
+    backend = tasks.echo.get_backend()
+    backend.cancel(backend.get_result(result_id))
+    return {}
+
+
 def view(request, function):
     try:
         return JsonResponse(function(**json.loads(request.body)))
@@ -41,4 +47,4 @@ def view(request, function):
         return JsonResponse({"status": type(error).__name__, "text": str(error)})
 
 
-urlpatterns = [path(one.__name__, view, {"function": one}) for one in (enqueue, result)]
+urlpatterns = [path(one.__name__, view, {"function": one}) for one in (enqueue, result, cancel)]
