@@ -157,6 +157,8 @@ class NodeThread:
         self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, environment.clock)
         self.addresses = ReplicaAddresses()
         """Where the replica listens and connects. Replace it before `open`, if at all."""
+        self.directory = ""
+        """The path that its status reports. Set it before `open`."""
         self._appends: deque[AppendRequest] = deque()
         self._confirm_token = 0
         self._wanted_op: OpNumber | None = None
@@ -364,6 +366,7 @@ class NodeThread:
             self.handovers = HandoverBridge(self.node, self._wake_engine, self._wake)
             handler = AdminHandler(self._me, self.node, self.handovers, self._tls)
             self.requests, handler.addresses = handler.requests, self.addresses
+            handler.directory = self.directory
             self._peers = Peers(
                 self._me,
                 self.node,

@@ -400,6 +400,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     deploy_check: DeployVerdict | None = None
     copy: CopyProgress | None = None
     """Its part in a copy of the run store or of the log, as the donor or as the receiver."""
+    directory: Text = ""
+    """The absolute path of its data directory on its host, or empty if that cannot be sent."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -9,6 +9,7 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.testing import Replayer
+from tests.support.fakes.fake_replicas import staged
 from tests.support.trimmed_directories import founded, trim
 from tests.support.waiting import until
 
@@ -167,3 +168,14 @@ def test_a_directory_without_runs_gives_an_empty_sample(fusee, tmp_path):
 
     assert done.exit_code == 0
     assert asyncio.run(count_runs(tmp_path / "few")) == 0
+
+
+def test_the_configuration_names_the_group_and_a_replica_elsewhere_is_not_read(fusee, tmp_path):
+    asyncio.run(fill(tmp_path / "data"))  # It has the replicas' path, but is none of them.
+    with staged(directory=str(tmp_path / "data")) as group:
+        replicas = ",".join(f"r{slot}={one}" for slot, one in enumerate(group.addresses))
+
+        done = fusee("export", tmp_path / "few", FUSEE_CLUSTER_REPLICAS=replicas)
+
+    assert done.exit_code == 9
+    assert f"r2 at 10.0.4.13:7001: {tmp_path / 'data'}" in done.stderr

@@ -41,7 +41,7 @@ from fusee.wire.admin_messages import (
     ViewBegun,
     ViewHistoryReply,
 )
-from fusee.wire.hello import LocalIdentity, in_epoch
+from fusee.wire.hello import TEXT_MAX, LocalIdentity, in_epoch
 lazy from fusee.io.net.tls import Tls
 lazy from fusee.log.superblock import Member, Origin
 lazy from fusee.node.admin.handover import HandoverBridge
@@ -62,6 +62,7 @@ class AdminHandler:
         self._tls = tls
         self.requests = RequestBridge()
         self.addresses = ReplicaAddresses()
+        self.directory = ""
         self._me = me
         self._node = node
         self._handovers = handovers
@@ -117,6 +118,7 @@ class AdminHandler:
 
     def _status(self) -> StatusReply:
         me, status = self._me, self._node.tracker.status()
+        has_directory = self.directory.isprintable() and len(self.directory) <= TEXT_MAX
         return StatusReply(
             cluster=me.cluster,
             name=self._name,
@@ -171,6 +173,7 @@ class AdminHandler:
             damaged_ops=_damaged_ops(self._node.replica.state),
             views_failed=_views_failed(self._node.replica.state),
             copy=_copy_progress(self._node),
+            directory=self.directory if has_directory else "",
         )
 
     def _history(self) -> ViewHistoryReply:

@@ -12,6 +12,7 @@ from tests.support.aio import in_loop, until
 from tests.support.apps import dev_shop as shop
 from tests.support.fakes.owners import live
 from tests.support.groups.clusters import NAMES, replicas
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -97,6 +98,11 @@ async def test_every_command_works_through_any_replica_that_lives(fusee, tmp_pat
         assert "1 runs" in await runs("signal", "--query", "run > 0", "review", "true", "--yes")
         listed = json.loads(await runs("list", "-o", "json"))
         assert [row["id"] for row in listed["runs"]] == ["two"]
+
+        def export():  # A new replica's store is empty for a moment.
+            return fusee("export", tmp_path / "sample", *seeds, **secured).stdout
+
+        assert "runs of 1 workflows" in await asyncio.to_thread(wait_until, export, every_s=0.1)
 
         missing = await asyncio.to_thread(fusee, "runs", "show", "three", *seeds, **secured)
         stranger = await asyncio.to_thread(fusee, "runs", "count", *seeds)
