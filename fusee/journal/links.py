@@ -4,6 +4,7 @@
 each new record, so a message costs the same however many children a run has (OB-7).
 """
 
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 
 import msgspec
@@ -72,7 +73,8 @@ class Links:
 
     def __init__(self, ordinal: int) -> None:
         self.ordinal = ordinal
-        self.unsent: dict[int, ChildScheduled | MessageScheduled] = {}
+        # To find its first or last entry, a plain dict scans all those that were removed.
+        self.unsent: dict[int, ChildScheduled | MessageScheduled] = OrderedDict()
         """By position, the messages that have no receipt yet, in the order of their calls."""
         self.children: dict[LinkKey, ChildLink] = {}
         """The runs whose end this run has not recorded yet."""
