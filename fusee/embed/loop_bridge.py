@@ -6,19 +6,21 @@
 
 import asyncio
 import atexit
-import concurrent.futures
 import errno
 import functools
 import importlib
 import sys
 import threading
+from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Protocol
+from contextvars import copy_context
+from typing import Any, Protocol
 
 from fusee.base.errors import DirectoryLocked, EngineError, EngineStopped, ForkedEngine
 from fusee.base.logging import logger
 from fusee.io.host import fork
+from fusee.io.host.wakeup import Wakeup
 from fusee.loop.host_support import new_thread_loop
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
@@ -51,6 +53,50 @@ def is_in_use(error: BaseException) -> bool:
     return is_port_taken or isinstance(error, DirectoryLocked)
 
 
+class _Call[R]:
+    """One blocking call. A plain lock costs far less than two chained futures and their waiter."""
+
+    def __init__(self, function: Callable[[], Awaitable[R]]) -> None:
+        self._function, self._context = function, copy_context()
+        self._task: asyncio.Task[None] | None = None
+        self._value: tuple[R] | None = None
+        self._error: BaseException | None = None
+        self._is_cancelled = False
+        self.ended = threading.Lock()
+        self.ended.acquire()
+
+    def begin(self) -> None:
+        if not self._is_cancelled:
+            loop, context = asyncio.get_running_loop(), self._context
+            self._task = asyncio.Task(self._run(), loop=loop, context=context, eager_start=True)
+
+    async def _run(self) -> None:
+        try:
+            self._value = (await self._function(),)
+        except Exception as error:
+            self._error = error
+        except (KeyboardInterrupt, SystemExit) as error:
+            self._error = error
+            raise
+        finally:
+            self.ended.release()
+
+    def cancel(self) -> None:
+        self._is_cancelled = True
+        if self._task is not None:
+            self._task.cancel()
+
+    def result(self) -> R:
+        if self._error is not None:
+            try:
+                raise self._error
+            finally:
+                self._error = None  # Its traceback refers to this call.
+        if self._value is None:
+            raise EngineStopped("the engine's event loop ended during the call")
+        return self._value[0]
+
+
 class LoopBridge:
     """Lets any thread without a running event loop call one engine."""
 
@@ -59,10 +105,21 @@ class LoopBridge:
         self._generation = fork.generation
         self._thread: EngineThread | None = None
         self._opening = threading.Lock()
+        self._calls: deque[_Call[Any]]
+        self._wakeup: Wakeup
 
     def attach(self, loop: asyncio.AbstractEventLoop | None) -> None:
         """Record the loop on which the engine opens, or None if it could not be opened."""
+        if loop is not None:
+            self._calls, self._wakeup = (
+                deque(),
+                Wakeup(loop.call_soon_threadsafe, self._begin_calls),
+            )
         self._loop, self._generation = loop, fork.generation
+
+    def _begin_calls(self) -> None:
+        while self._calls:
+            self._calls.popleft().begin()
 
     def open(self, engine: Openable, lock_timeout_s: float) -> None:
         """Open the engine on a thread of its own, unless it is open there already."""
@@ -95,27 +152,18 @@ class LoopBridge:
             raise EngineError(NOT_OPEN)
         if not loop.is_running():
             raise EngineStopped("the engine is closed, or its event loop is not running")
-
-        async def run() -> T:
-            return await function()
-
-        coroutine = run()
+        self._calls.append(call := _Call(function))
         try:
-            future = asyncio.run_coroutine_threadsafe(coroutine, loop)
+            self._wakeup.ring()
+            while not (call.ended.acquire(timeout=LOOP_CHECK_S) or loop.is_closed()):
+                pass
         except RuntimeError:  # The loop was closed a moment ago.
-            coroutine.close()
             raise EngineStopped("the engine is closed") from None
-        try:
-            while not future.done() and not loop.is_closed():
-                concurrent.futures.wait((future,), LOOP_CHECK_S)
         except BaseException:
-            future.cancel()
+            with suppress(RuntimeError):
+                loop.call_soon_threadsafe(call.cancel)
             raise
-        if not future.done():
-            coroutine.close()
-        elif not future.cancelled():
-            return future.result()
-        raise EngineStopped("the engine's event loop ended during the call")
+        return call.result()
 
     def _check_caller(self) -> None:
         """Raise where blocking would hang: in a forked child, and on a running event loop."""
