@@ -71,8 +71,9 @@ class BrokerService:
                 await self._wait_for(future)
         finally:
             self._broker.end_poll(poll)
+        decided = [token for token, _ in request.poll.outcomes if token not in poll.undecided]
         return StepPollReply(
-            self._lease_s, poll.calls, poll.stop, poll.status, poll.ended, poll.harmless
+            self._lease_s, poll.calls, poll.stop, poll.status, poll.ended, poll.harmless, decided
         )
 
     def _arm(self) -> None:

@@ -168,7 +168,7 @@ def _retention_without_code(code: KnownCode, request: StartRequest, executor: st
         f"workflow {name}@{version} is not registered with {executor}"
         f" (registered versions: {known})"
     )
-    if not code.accepts_unknown_workflows and others is not None:
+    if others is not None:
         raise UnknownWorkflow(f"{missing}, nor with any other worker: start one that has it")
     if not code.accepts_unknown_workflows:
         advice = (

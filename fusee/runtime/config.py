@@ -321,8 +321,8 @@ class EngineConfig(_Table):
     )
     accept_unknown_workflows: bool = _setting(
         types.BOOLEAN,
-        "Accept a start of a workflow or version that only its sender has, and hold the run until a"
-        " primary or a worker has that code.",
+        "As primary, accept a start of a workflow or version that only the sending replica has,"
+        " and hold the run until a replica with that code leads.",
         True,
     )
     public_url: str | None = _setting(

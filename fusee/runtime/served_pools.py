@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from itertools import product
 
 from fusee.base.deploy_verdict import rank_of
 from fusee.step_worker.served import ServedWorker, ServingEngine
@@ -46,6 +47,8 @@ class ServedPools:
             self._runner.open_pools().note_served(serving.pools, serving.specs)
             if serving.slots and self._has_pools:
                 self._workers.append(worker := ServedWorker(serving, self._engine))
+                keys = product(serving.pools, serving.steps)
+                self._runner.open_pools().own_workers.update(dict.fromkeys(keys, worker))
                 worker.start()
 
     async def drain(self, drain_s: float) -> None:

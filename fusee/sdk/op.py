@@ -314,6 +314,8 @@ class StepOp[T](Op[T]):
     """The input that the current code passes, if it differs from the recorded input."""
     input: bytes | None = None
     """The recorded input. Only a transactional step keeps it, for its digest (DB-3)."""
+    is_replayed = False
+    """See `StepCall.is_replayed`."""
     may_have_committed = False
     """See `StepCall.may_have_committed`."""
     has_hung = False

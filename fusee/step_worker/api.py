@@ -49,6 +49,7 @@ class Answer(msgspec.Struct):
     status: FinishStatus = "refused"
     ended: list[str] = []
     harmless: list[str] = []
+    decided: list[str] | None = None
 
 
 class _Address(NamedTuple):

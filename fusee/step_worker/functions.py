@@ -57,6 +57,7 @@ class Functions:
         self.on_abandoned: Callable[[list[ThreadCall]], None] = lambda _: None
         """Gets the calls that a stopped function has left in threads, on the shared loop."""
         self._is_traced = has_provider()
+        self._now_ns = environment.clock.monotonic_ns
         self._threads = environment.make_threads(slots, wake_loop(loop))
         self._in_threads: set[WorkerJob] = set()
         self._delayed: deque[tuple[WorkerJob, asyncio.Future[None]]] = deque()
@@ -78,12 +79,18 @@ class Functions:
     def run(self, job: WorkerJob, step: StepSpec | RunForeign) -> Awaitable[bytes]:
         """Call the function of an attempt, and return its outcome. Raises `Interrupted`."""
         if not isinstance(step, StepSpec):
-            return step(job)
+            return self._run_foreign(job, step)
         if step.is_async:
             return self._run_async(job, step, None)
         if step.in_process and self.processes is not None:
             return self.processes.run(job, step)
         return self._run_in_thread(job, step)
+
+    async def _run_foreign(self, job: WorkerJob, run: RunForeign) -> bytes:
+        began_ns = self._now_ns()
+        outcome = await run(job)
+        job.took_ns = max(1, self._now_ns() - began_ns)
+        return outcome
 
     def close(self) -> None:
         """End the idle threads. A function in a thread goes on."""
@@ -108,10 +115,12 @@ class Functions:
 
     async def _await(self, job: WorkerJob, spec: StepSpec, begun: Awaitable[Any] | None) -> bytes:
         enter(job, is_traced=self._is_traced)
+        began_ns = self._now_ns()
         called = call_function(job, spec, self._interceptors) if begun is None else begun
         if isinstance(called, bytes):
             return called
         value, error = await await_function(job, called)
+        job.took_ns += max(1, self._now_ns() - began_ns)
         if self.shared is None and error is not None and ends_process(error):
             raise error  # It ends the application, as it would in a local step.
         if self.shared is not None and job.is_stop_requested:
@@ -142,7 +151,10 @@ class Functions:
         if job.is_stop_requested or job.is_closing:
             return GIVEN_BACK
         enter(job, is_traced=self._is_traced)
-        return call_function(job, spec, self._interceptors)
+        began_ns = self._now_ns()
+        called = call_function(job, spec, self._interceptors)
+        job.took_ns = max(1, self._now_ns() - began_ns)
+        return called
 
     def _admit(self, job: WorkerJob) -> bool:
         if self._admission is not None:

@@ -89,7 +89,7 @@ class HttpWorker(StepWorker):
         self._pools = sorted({pool for pool, _ in steps})
         self._names = sorted({name for _, name in steps})
         self._api = api
-        self._slots = slots
+        self._slot_count = slots
         self._on_ready = on_ready
         self._on_hung = on_hung
         self._hung = HungFunctions(slots, kill_after_s)
@@ -146,7 +146,7 @@ class HttpWorker(StepWorker):
         self, slots: int, running: list[str] | None = None, report: StepReport | None = None
     ) -> StepPoll:
         # With its pools, the answer to a renewal says whether attempts wait for a slot.
-        if running and not (self._hung.is_watching and len(running) >= self._slots):
+        if running and not (self._hung.is_watching and len(running) >= self._slot_count):
             return StepPoll(self._name, running=running)
         slots = 0 if self._is_closing or self._hung.is_pausing else slots
         return StepPoll(self._name, self._pools, self._names, slots, running or [], report)
@@ -155,7 +155,8 @@ class HttpWorker(StepWorker):
         answer = await self._api.post(*_request_of(poll, has_key=self._cipher is not None))
         calls = [(one.token, one.encrypted or bytes(one.call)) for one in answer.attempts]
         return StepPollReply(
-            answer.lease, calls, answer.stop, answer.status, answer.ended, answer.harmless
+            *(answer.lease, calls, answer.stop, answer.status),
+            *(answer.ended, answer.harmless, answer.decided),
         )
 
     def _on_unreadable(self, error: PayloadError) -> None:
@@ -232,6 +233,14 @@ def _request_of(poll: StepPoll, *, has_key: bool) -> tuple[str, dict[str, Any]]:
     report = poll.report
     if poll.pools and (report is None or report.is_outcome):
         body |= {"pools": poll.pools, "steps": poll.steps, "slots": poll.slots, "has_key": has_key}
+    if poll.prefetch:
+        body["prefetch"] = poll.prefetch
+    if poll.outcomes:
+        body["outcomes"] = [
+            {"token": token}
+            | ({"encrypted": data} if is_encrypted(data) else {"outcome": Raw(data)})
+            for token, data in poll.outcomes
+        ]
     if report is None:
         return "poll", body | {"running": poll.running, "closing": poll.is_closing}
     body["token"] = report.token

@@ -81,6 +81,10 @@ class Job(ObservedStep):
         # During a rotation, the run's owner may not have this step worker's first key.
         return cls(token, call, partial(encrypted, cipher, key_id=key_id_of(document)), on_beat)
 
+    def sealed(self, kind: Kind, document: bytes) -> bytes:
+        """Return a document for the owner, encrypted if the call was."""
+        return document if self.encrypt is None else self.encrypt(kind, self.token, document)
+
     @property
     def beat_interval_s(self) -> float:
         """The pause after a heartbeat, before the next one is sent."""

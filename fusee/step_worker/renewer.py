@@ -67,7 +67,7 @@ class Renewer:
 
     def remove(self, token: str) -> None:
         """Renew a token no more."""
-        if (at := self._cells.pop(token)) >= 0:
+        if (at := self._cells.pop(token, -1)) >= 0:
             self._table[at : at + CELL_BYTES] = _EMPTY
             self._free.append(at)
 

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from fusee.api.requests import FOR_POOLS, Caller, PollStepsRequest
 from fusee.base.errors import EngineStopped, FuseeError, PayloadError
-from fusee.step_worker.functions import Functions
+from fusee.step_worker.functions import Functions, Interrupted
 from fusee.step_worker.hung import WARN_AFTER_S, report_running
 from fusee.step_worker.process_steps import ProcessSteps
 from fusee.step_worker.serving import ANY_STEP
 from fusee.step_worker.worker import LOGGER, RETRY_S, StepWorker
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
+lazy from fusee.executor.direct_call import DirectCall
 lazy from fusee.executor.lag_admission import MeasureLag
 lazy from fusee.executor.process_pool import ProcessPool
 lazy from fusee.io.host.environment import Environment
@@ -25,6 +29,8 @@ lazy from fusee.step_worker.worker_job import WorkerJob
 
 UNREADABLE_S = 10.0
 """For how long a step worker takes no attempts after one that it could not decrypt."""
+DIRECT_NS = 500_000
+"""A step that takes longer goes through the broker, even if its owner serves its pool."""
 
 
 class ServingEngine(NamedTuple):
@@ -78,6 +84,9 @@ class ServedWorker(StepWorker):
         self._pools = list(dict.fromkeys(serving.pools))
         self._names = [] if ANY_STEP in serving.steps else sorted(serving.steps)
         self._paused_until_s = 0.0
+        self._private: dict[str, DirectCall] = {}
+        """By token, the attempts from this engine of which the broker has not heard."""
+        self._direct_starts: Counter[str] = Counter()
         self._context.run(FOR_POOLS.set, True)
 
     def start(self) -> None:
@@ -86,6 +95,8 @@ class ServedWorker(StepWorker):
         self._spawn(self._follow_engine())
 
     async def _send(self, poll: StepPoll) -> StepPollReply:
+        if self._direct_starts and poll.slots:
+            poll, self._direct_starts = replace(poll, direct_starts=self._direct_starts), Counter()
         request = PollStepsRequest(poll, has_key=True)
         while True:
             try:
@@ -146,3 +157,76 @@ class ServedWorker(StepWorker):
     def _warn_if_running(self, token: str) -> None:
         if (job := self._jobs.get(token)) is not None and not job.has_ended:
             report_running(job, WARN_AFTER_S, "it keeps its slot until it returns")
+
+    # ------------------------------------------------------------ direct calls (RP-24)
+
+    def has_room_for(self, step: str) -> bool:
+        """See `OwnWorker.has_room_for`."""
+        slots = self._slots
+        if slots.mean_ns(step) >= DIRECT_NS or len(slots.waiting) >= slots.depth(step):
+            return False
+        has_room = len(self._jobs) + len(self._private) < self._jobs_max and not self._is_pausing()
+        is_fit = self._has_new_broker and self._is_serving() and not self._engine.is_unchecked()
+        return has_room and is_fit
+
+    def take_direct(self, call: DirectCall) -> None:
+        """See `OwnWorker.take_direct`."""
+        call.worker = self._name
+        self._spawn(self._run_direct(call, self._take_slot()))
+
+    async def _run_direct(self, call: DirectCall, turn: asyncio.Future[bool] | None) -> None:
+        has_slot = turn is None or await turn
+        (call.claim if has_slot and self._is_serving() else call.publish)()
+        if not call.token:
+            if has_slot:
+                self._slots.release()
+            return
+        job, outcome = self._job_of(call.token, call.document), b""
+        job.is_counted, self._private[job.token] = False, call
+        self._direct_starts[job.call.pool] += 1
+
+        def on_end(is_recorded: bool) -> None:
+            del self._private[job.token]
+            if is_recorded:
+                self._forget(job)
+                return
+            self._jobs[job.token] = job
+            self._has_jobs.set()
+            if outcome:
+                self._spawn(self._finish_alone(job, outcome))
+
+        call.on_end = on_end
+        try:
+            outcome = await self._run_in_slot(job)
+        except Interrupted:
+            call.publish()
+            self._uncount(job)
+            self._forget(job)
+            return
+        if not call.is_private:
+            await self._finish_alone(job, outcome)
+            return
+        job.has_ended = True
+        call.finish(job.token, job.sealed("outcome", outcome))
+
+    def _publish(self, token: str) -> None:
+        if (call := self._private.get(token)) is not None:
+            call.publish()
+
+    async def drain(self, drain_s: float) -> None:
+        """See `StepWorker.drain`."""
+        for token in list(self._private):
+            self._publish(token)
+        await super().drain(drain_s)
+
+    def _count_as_long(self, job: WorkerJob) -> None:
+        self._publish(job.token)
+        super()._count_as_long(job)
+
+    async def _write(self, job: WorkerJob, document: bytes) -> bool:
+        self._publish(job.token)
+        return await super()._write(job, document)
+
+    def _on_beat(self, token: str) -> None:
+        self._publish(token)
+        super()._on_beat(token)

@@ -2,9 +2,10 @@
 
     task               what it sends
     one                polls for the free slots
+    one                polls for attempts of short steps, which then wait for a slot
     one                polls that name the running attempts, and so renew their leases
     one for an attempt its outcome, whose answer may bring the slot's next attempt
-    as needed          the heartbeats and the writes of an attempt
+    as needed          the outcomes of several short steps; an attempt's heartbeats and writes
 
 All tasks run on one loop. A subclass carries the requests: `ServedWorker` within an engine, and
 `HttpWorker` to the HTTP API. docs/internals/remote-steps.md has the rules.
@@ -18,15 +19,18 @@ from contextvars import Context
 from functools import partial
 from typing import Any, ClassVar
 
+from msgspec.structs import replace
+
 from fusee.api.step_documents import GIVEN_BACK, Kind, StepCall
 from fusee.base.errors import EncodeError, PayloadError, StepCancelled
-from fusee.base.limits import STEP_SLOTS_MAX
+from fusee.base.limits import KIB, STEP_SLOTS_MAX
 from fusee.base.logging import logger
 from fusee.io.host.wakeup import wake_loop
 from fusee.step_worker.functions import Functions, Interrupted
 from fusee.step_worker.items import ItemSender
 from fusee.step_worker.job import outcome_of, unrecorded, with_items
 from fusee.step_worker.renewer import Renewer
+from fusee.step_worker.slots import PREFETCH_TOTAL_MAX, Slots
 from fusee.step_worker.worker_job import WorkerJob
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 lazy from fusee.record.encryption.cipher import Cipher
@@ -35,6 +39,12 @@ lazy from fusee.step_worker.renewer_process import Route
 LOGGER = logger("fusee.work")
 RETRY_S = 0.25
 """The pause after a request that has failed, and between two looks at a state that has no event."""
+CHECK_S = 0.025
+"""How often a step worker looks whether its short steps are still short."""
+BATCH_MAX, BATCHED_BYTES_MAX = 32, 16 * KIB
+"""How many outcomes share a request, and the size of the largest one that does."""
+EXTRA_JOBS_MAX = 8 * PREFETCH_TOTAL_MAX
+"""With this many attempts beyond its slots, also ended ones, a step worker takes no extra one."""
 
 
 class StepWorker(ABC):
@@ -72,6 +82,16 @@ class StepWorker(ABC):
         self._spares = slots
         """How many more outcomes may wait for their answers without a slot."""
         self._jobs: dict[str, WorkerJob] = {}
+        self._jobs_max = slots + EXTRA_JOBS_MAX
+        self._slots = Slots(slots)
+        self._extras: dict[WorkerJob, bool] = {}
+        """The running attempts that are not counted, and whether a check has seen each."""
+        self._unsent: list[tuple[WorkerJob, bytes]] = []
+        """The outcomes that wait for those of the next attempts."""
+        self._check_timer: asyncio.TimerHandle | None = None
+        self._has_new_broker = False
+        """Whether the last answer came from a broker that takes `prefetch` and `outcomes`."""
+        self._may_prefetch = asyncio.Event()
         self._beating: set[WorkerJob] = set()
         self._has_room, self._has_jobs, self._has_fewer_jobs = (asyncio.Event() for _ in range(3))
         functions.on_room = self._has_room.set
@@ -133,6 +153,8 @@ class StepWorker(ABC):
         until_s = self._loop.time() + drain_s
         self._is_closing = True
         self._has_room.set()
+        self._may_prefetch.set()
+        self._slots.send_back()
         for job in list(self._jobs.values()):
             job.announce_closing()
         self._spawn(self._end_poller())
@@ -168,7 +190,9 @@ class StepWorker(ABC):
         if self._is_closed:
             return
         self._is_closing = self._is_closed = True
-        for job in list(self._jobs.values()):
+        if self._check_timer is not None:
+            self._check_timer.cancel()
+        for job in [*self._jobs.values(), *self._extras]:
             job.request_stop("shutdown")
             job.items.buffer.discard()  # A thread may be waiting for room.
         for task in list(self._tasks):
@@ -196,7 +220,7 @@ class StepWorker(ABC):
         """Send a request, and stop the attempts that its answer names."""
         processes = self._processes
         reply = await (self._send(poll) if processes is None else processes.ask(poll, self._send))
-        self._lease_s = reply.lease_s
+        self._lease_s, self._has_new_broker = reply.lease_s, reply.decided is not None
         for token in reply.stop:
             if (job := self._jobs.get(token)) is not None:
                 job.is_over |= token in reply.ended
@@ -219,8 +243,11 @@ class StepWorker(ABC):
             await asyncio.sleep(RETRY_S)
 
     async def _poll(self) -> None:
+        await asyncio.gather(self._poll_for_slots(), self._prefetch())
+
+    async def _poll_for_slots(self) -> None:
         while not self._is_closing:
-            if not self._free or self._is_pausing():
+            if self._free <= 0 or self._is_pausing():
                 self._has_room.clear()
                 await self._has_room.wait()
                 continue
@@ -236,7 +263,32 @@ class StepWorker(ABC):
             calls = (await self._ask(poll)).calls
             self._free += poll.slots - len(calls)
             for token, document in calls:
-                self._spawn(self._fill_slot(self._take(token, document)))
+                self._spawn(self._work(self._take(token, document)))
+
+    async def _prefetch(self) -> None:
+        """Keep enough attempts of short steps waiting that no slot idles (RP-22)."""
+        slots = self._slots
+        while not self._is_closing:
+            poll = self._asking(1)
+            depths = {step: depth for step in poll.steps if (depth := slots.depth(step))}
+            depth = min(depths.values(), default=0)
+            room = min(depth - len(slots.waiting), self._jobs_max - len(self._jobs))
+            if not (2 * room > depth > 0 and poll.slots and self._has_new_broker):
+                self._may_prefetch.clear()
+                await self._may_prefetch.wait()
+                continue
+            reply = await self._ask_new(replace(poll, steps=list(depths), slots=0, prefetch=room))
+            for token, document in () if reply is None else reply.calls:
+                self._spawn(self._work(self._take(token, document, is_counted=False)))
+            await asyncio.sleep(0)  # Let them take their places.
+
+    async def _ask_new(self, poll: StepPoll) -> StepPollReply | None:
+        """Send a poll that the API of the previous release refuses, and then return None."""
+        try:
+            return await self._ask(poll)
+        except EncodeError:
+            self._has_new_broker = False
+            return None
 
     async def _renew(self) -> None:
         while True:
@@ -245,67 +297,155 @@ class StepWorker(ABC):
 
     # ------------------------------------------------------------ one attempt
 
-    def _take(self, token: str, document: bytes) -> WorkerJob:
+    def _take(self, token: str, document: bytes, *, is_counted: bool = True) -> WorkerJob:
+        job = self._jobs[token] = self._job_of(token, document)
+        job.is_counted = is_counted
+        self._has_jobs.set()
+        if self._processes is not None:
+            self._processes.take(job)
+        return job
+
+    def _job_of(self, token: str, document: bytes) -> WorkerJob:
         on_beat = partial(self._wake, partial(self._on_beat, token))
         try:
             job = WorkerJob.of(token, document, self._cipher, on_beat)
         except PayloadError as error:  # Give it back: a lapsed lease would count against the step.
             self._on_unreadable(error)
             job = WorkerJob(token, StepCall("", "", token, 0), None, on_beat)
-        self._jobs[token] = job
         job.uses_http = self.uses_http
         job.items = ItemSender(partial(self._write, job), job.send_details, self._spawn, self._wake)
-        self._has_jobs.set()
-        if self._processes is not None:
-            self._processes.take(job)
-        if self._renewer is not None:
-            self._renewer.add(token, self._lease_s)
         return job
 
-    async def _fill_slot(self, job: WorkerJob) -> None:
-        while True:
-            calls: list[tuple[str, bytes]] | None
-            try:
-                calls = await self._finish(job, await self._outcome_of(job))
-            except Interrupted:  # Its lease lapses, so a step that ends each process fails at last.
-                calls = []
-            finally:
-                del self._jobs[job.token]
-                if self._renewer is not None:
-                    self._renewer.remove(job.token)
-                self._has_fewer_jobs.set()
-                if not self._jobs:
-                    self._has_jobs.clear()
-            if not calls:
-                break
-            job = self._take(*calls[0])
-        if calls is not None:
-            self._free_slot()
+    def _forget(self, job: WorkerJob) -> None:
+        self._jobs.pop(job.token, None)
+        if self._renewer is not None:
+            self._renewer.remove(job.token)
+        self._has_fewer_jobs.set()
+        if not self._jobs:
+            self._has_jobs.clear()
 
-    def _free_slot(self) -> None:
-        self._free += 1
-        self._has_room.set()
+    async def _work(self, job: WorkerJob) -> None:
+        """Run an attempt, and then those that the answers to the outcomes bring."""
+        while True:
+            try:
+                outcome = await self._outcome_of(job)
+            except Interrupted:  # Its lease lapses, so a step that ends each process fails at last.
+                self._uncount(job)
+                self._forget(job)
+                return
+            if self._unsent or self._slots.waiting or not job.is_counted or self._free < 0:
+                self._finish_later(job, outcome)
+                return
+            if not (calls := await self._finish(job, outcome)):
+                return
+            job = self._take(*calls[0])
+
+    def _uncount(self, job: WorkerJob) -> None:
+        if job.is_counted:
+            job.is_counted = False
+            self._free += 1
+            self._has_room.set()
 
     async def _outcome_of(self, job: WorkerJob) -> bytes:
+        turn = self._take_slot(is_first=job.is_counted)
+        has_slot = turn is None or await turn
         if self._processes is not None:
             self._processes.release(job)
-        if job.is_stop_requested or not self._is_serving():
-            return GIVEN_BACK
-        outcome = await self._run(job)
+        return await self._run_in_slot(job) if has_slot else GIVEN_BACK
+
+    def _take_slot(self, *, is_first: bool = False) -> asyncio.Future[bool] | None:
+        if (turn := self._slots.take(is_first=is_first)) is not None:
+            self._watch_slots()
+        return turn
+
+    async def _run_in_slot(self, job: WorkerJob) -> bytes:
+        """Call the function in the slot that its attempt has taken, and pass the slot on."""
+        slots = self._slots
+        try:
+            if job.is_stop_requested or not self._is_serving():
+                return GIVEN_BACK
+            if self._renewer is not None:  # Only now, so that a waiting attempt would lapse.
+                self._renewer.add(job.token, self._lease_s)
+            if not job.is_counted:
+                self._extras[job] = False
+                self._watch_slots()
+            outcome = await self._run(job)
+        finally:
+            self._extras.pop(job, None)
+            slots.release(job.name, job.took_ns)
+            if 2 * len(slots.waiting) < slots.depth(job.name):
+                self._may_prefetch.set()
         return with_items(job, outcome) if await job.items.close() else outcome
 
-    async def _finish(self, job: WorkerJob, outcome: bytes) -> list[tuple[str, bytes]] | None:
-        """Send an outcome until it is decided. Return the slot's next call, or None if it is freed.
+    def _watch_slots(self) -> None:
+        if self._check_timer is None:
+            self._check_timer = self._loop.call_later(CHECK_S, self._check, context=self._context)
+
+    def _check(self) -> None:
+        """Let no attempt and no outcome wait behind a function that has turned out long."""
+        self._check_timer = None
+        self._slots.check()
+        self._send_outcomes()
+        for job, is_long in list(self._extras.items()):
+            if is_long:
+                self._count_as_long(job)
+            else:
+                self._extras[job] = True
+        if self._extras or self._slots.waiting:
+            self._watch_slots()
+
+    def _count_as_long(self, job: WorkerJob) -> None:
+        del self._extras[job]
+        job.is_counted = True
+        self._free -= 1
+
+    # ------------------------------------------------------------ outcomes
+
+    def _finish_later(self, job: WorkerJob, outcome: bytes) -> None:
+        """Send an outcome together with those of the attempts that wait behind it."""
+        job.has_ended = True
+        if len(outcome) > BATCHED_BYTES_MAX or not self._has_new_broker:
+            self._spawn(self._finish_alone(job, outcome))
+        else:
+            self._unsent.append((job, outcome))
+        self._uncount(job)
+        if len(self._unsent) >= BATCH_MAX:
+            self._send_outcomes()
+        elif not self._slots.waiting:
+            self._loop.call_soon(self._send_outcomes)  # Others may end in this iteration.
+
+    def _send_outcomes(self) -> None:
+        if self._unsent:
+            batch, self._unsent = self._unsent, []
+            self._spawn(self._finish_together(batch))
+
+    async def _finish_together(self, batch: list[tuple[WorkerJob, bytes]]) -> None:
+        outcomes = [(job.token, job.sealed("outcome", data)) for job, data in batch]
+        reply = await self._ask_new(StepPoll(self._name, outcomes=outcomes))
+        decided = set(() if reply is None else reply.decided or ())
+        for job, outcome in batch:
+            if job.token in decided:
+                self._forget(job)
+            else:
+                self._spawn(self._finish_alone(job, outcome))
+        self._may_prefetch.set()
+
+    async def _finish_alone(self, job: WorkerJob, outcome: bytes) -> None:
+        self._uncount(job)
+        await self._finish(job, outcome)
+
+    async def _finish(self, job: WorkerJob, outcome: bytes) -> list[tuple[str, bytes]]:
+        """Send an outcome until it is decided. Return the next call of a counted attempt, if any.
 
         The answer is "pending" while no owner offers the attempt, as when the last primary has
         already recorded it. The broker keeps the outcome meanwhile (RP-3). So the slot does not
         wait for the decision, and neither does a closing worker if the broker outlives it.
         """
-        job.has_ended, slots, was_kept = True, 1, False
+        job.has_ended, was_kept, spares = True, False, 0
         while True:
             was_needed = self._needs_decisions()
             try:
-                reply = await self._report(job, "outcome", outcome, slots)
+                reply = await self._report(job, "outcome", outcome, int(job.is_counted))
             except EncodeError as error:  # It is too large, or nested too deeply.
                 if outcome == (outcome := unrecorded(job, error)):
                     raise
@@ -315,18 +455,19 @@ class StepWorker(ABC):
             if reply.status != "pending" or (is_kept and was_kept):
                 break
             was_kept = is_kept
-            if slots and self._spares:
-                slots, self._spares = 0, self._spares - 1
-                self._free_slot()
-        self._spares += 1 - slots
-        return reply.calls if slots else None
+            if job.is_counted and self._spares:
+                spares, self._spares = 1, self._spares - 1
+                self._uncount(job)
+        self._spares += spares
+        if not reply.calls:
+            self._uncount(job)
+        self._forget(job)
+        return reply.calls
 
     def _report(
         self, job: WorkerJob, kind: Kind, data: bytes, slots: int = 0
     ) -> Coroutine[Any, Any, StepPollReply]:
-        if job.encrypt is not None:
-            data = job.encrypt(kind, job.token, data)
-        report = StepReport(job.token, kind == "outcome", data, kind == "items")
+        report = StepReport(job.token, kind == "outcome", job.sealed(kind, data), kind == "items")
         return self._ask(self._asking(slots, None, report))
 
     async def _write(self, job: WorkerJob, document: bytes) -> bool:

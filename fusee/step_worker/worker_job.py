@@ -17,6 +17,10 @@ class WorkerJob(Job):
     """Set before a step process gets it."""
     is_over = False
     """Whether the broker has said that no run wants its outcome."""
+    is_counted = True
+    """Whether polls ask for one attempt less for its sake. A short extra one is not counted."""
+    took_ns = 0
+    """For how long its function has run; 0 in a step process, whose steps are never prefetched."""
 
     def apply(self, function: Callable[..., Any]) -> Any:
         """See `ProcessStep.apply`."""

@@ -130,6 +130,10 @@ class Offer(CallStruct, frozen=True):
     """If set, the offer only answers a write: its `StepReport.digest`, and its status."""
     is_declined: bool = False
     """The outcome of `token` has handed the attempt back, so it needs another step worker."""
+    may_wait: bool = False
+    """A step worker may prefetch it (RP-22)."""
+    lease: tuple[Name, Name] | None = None
+    """The token and the step worker of a call that the owner has handed out itself (RP-24)."""
 
 
 class OfferEvent(CallStruct, frozen=True):
@@ -181,6 +185,12 @@ class StepPoll(CallStruct, frozen=True):
     """Its process has not passed its deploy check (RP-20)."""
     is_stalled: bool = False
     """Its process keeps the interpreter lock, and its renewer sends this (RP-31)."""
+    prefetch: Annotated[int, Meta(ge=0, le=STEP_SLOTS_MAX)] = 0
+    """Instead of `slots`: how many attempts it takes that may wait for a slot (RP-22)."""
+    outcomes: list[tuple[Name, bytes]] = []
+    """Instead of `report`: several outcomes, each with its token."""
+    direct_starts: dict[Name, int] = {}
+    """By pool, how many attempts it has had from its own engine since its last such poll."""
 
 
 class StepPollReply(CallStruct, frozen=True):
@@ -195,6 +205,8 @@ class StepPollReply(CallStruct, frozen=True):
     """The tokens in `stop` whose outcome would be refused."""
     harmless: list[str] = []
     """Those in `ended` whose functions keep no other attempt waiting. The same holds for it."""
+    decided: list[str] | None = None
+    """The tokens of `outcomes` that are decided. None from a broker that lacks `prefetch` too."""
 
 
 class StartReply(CallStruct, frozen=True, tag="began"):

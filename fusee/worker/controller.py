@@ -81,8 +81,7 @@ class WorkerController:
         )
         self.holds = HoldReporter(core, link, log)
         others = OtherWorkers(parts.remote_versions, router)
-        accepts_unknown = parts.config.accept_unknown_workflows
-        code = KnownCode(core, parts.registry, accepts_unknown, others, with_runs)
+        code = KnownCode(core, parts.registry, False, others, with_runs)
         self._routed = routed = RoutedCallHandler(parts, local, code, link, index, hello.name)
         self._permits: RemotePermits[StepTask] = parts.runner.replace_permits(
             lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)

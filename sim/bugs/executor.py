@@ -4,6 +4,16 @@ from sim.bugs import Bug
 
 BUGS = (
     Bug(
+        name="direct_call_is_offered_as_new",
+        description="An owner offers an attempt that its own step worker runs (RP-24).",
+        module="fusee.executor.pools",
+        fragment='self._change(remote, "waiting" if remote.is_running else "ready")',
+        instead='remote.is_running = False; self._change(remote, "ready")',
+        level="pools",
+        mode="server",
+        scenario="a_long_direct_call_runs_once",
+    ),
+    Bug(
         name="declined_step_uses_an_attempt",
         description="An attempt fails because its step worker cannot read the input (RP-21).",
         module="fusee.executor.pools",
@@ -97,7 +107,7 @@ BUGS = (
         name="pool_timeout_is_a_plain_timer",
         description="A step fails at its `pool_timeout` although a step worker runs it (RP-19).",
         module="fusee.executor.pools",
-        fragment="remote.wait = self._loop.call_later(limit_s, self._on_overdue, remote)",
+        fragment="remote.wait = self._loop.call_at(until_s, self._on_overdue, remote)",
         instead="self._loop.call_later(limit_s, lambda: remote.attempt.task in self._by_task and self._fail(remote, PoolTimeout('late'), is_final=True))",
         level="pools",
         mode="server",

@@ -4,6 +4,16 @@ from sim.bugs import Bug
 
 BUGS = (
     Bug(
+        name="prefetched_steps_wait_for_ever",
+        description="Prefetched attempts stay behind a slow function (RP-22).",
+        module="fusee.step_worker.slots",
+        fragment="if self.waiting and not self._has_moved:",
+        instead="if False:",
+        level="pools",
+        mode="server",
+        scenario="prefetched_steps_leave_a_slow_one",
+    ),
+    Bug(
         name="drained_replica_serves",
         description="A drained replica goes on taking steps (RP-20).",
         module="fusee.step_worker.served",

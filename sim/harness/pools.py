@@ -12,7 +12,7 @@ from fusee.testing.world.world import Settings
 from sim.cluster.group import SimCluster
 from sim.harness.cluster import ClusterHarness
 from sim.harness.server import ServerHarness
-from sim.workloads.pools import CALM_DRAIN_S, PoolWorkload
+from sim.workloads.pools import BURST_MIN, CALM_DRAIN_S, PoolWorkload
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -46,6 +46,10 @@ class _Pools(ClusterHarness):
     def render(self, machine: World, workflow_id: str, *jobs: tuple[bool, int, int]) -> Any:
         """Run parallel jobs, as in `pools.Plan`. Return the task that gets their results."""
         return self._run_stage(machine, self.workload.workflow, workflow_id, jobs)
+
+    async def warm_up(self, machine: World) -> None:
+        """Let the step workers learn that the step of large stages is short."""
+        await self.within(5.0, self.render(machine, "warm", *[(False, 0, 0)] * 4 * BURST_MIN))
 
     def campaign(self, machine: World, workflow_id: str, *steps: tuple[str, int, int]) -> Any:
         """Like `render`, for steps as in `at_most_once.Plan`."""

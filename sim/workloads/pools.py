@@ -12,7 +12,7 @@ import json
 import logging
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import fusee
 from fusee import Context, PoolTimeout, current_step
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
+    from fusee.step_worker.worker_job import WorkerJob
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
     from sim.checkers.ledger import Ledger
@@ -36,8 +37,11 @@ POOL: Final = "shared"
 TIMED_OUT: Final = "timed out"
 MARKS: Final = (
     *("pool:timed-out", "pool:private", "pool:private-lost", "pool:repeated", "pool:calm"),
+    "pool:extra",
     *at_most_once.MARKS,
 )
+BURST_MIN: Final = 10
+"""A stage of so many jobs has a step of its own, which is usually short (RP-22, RP-24)."""
 CALM_DRAIN_S: Final = 5.0
 """Long enough for every step of this workload."""
 
@@ -109,20 +113,27 @@ class PoolWorkload:
             process.point("after-call")
             return key
 
-        async def job(ctx: Context, is_private: bool, time_ms: int, timeout_ms: int) -> str:
+        async def stamp(pool: str, time_ms: int) -> str:
+            return await crunch(pool, time_ms)
+
+        async def job(
+            ctx: Context, step: Any, is_private: bool, time_ms: int, timeout_ms: int
+        ) -> str:
             pool = await ctx.options(pool=POOL).step(locate) if is_private else POOL
             await ctx.sleep(time_ms / 1000 * is_private)  # That process may end meanwhile.
             options = ctx.options(pool=pool, pool_timeout=timeout_ms / 1000 or None)
             try:
-                return await options.step(crunch, pool, time_ms)
+                key: str = await options.step(step, pool, time_ms)
             except PoolTimeout:
                 return TIMED_OUT
+            return key
 
         @fusee.workflow
         async def render(ctx: Context, plan: Plan) -> list[str]:
             ends: list[str] = []
             for stage in plan:
-                ends += await asyncio.gather(*(job(ctx, *one) for one in stage))
+                step = stamp if len(stage) >= BURST_MIN else crunch
+                ends += await asyncio.gather(*(job(ctx, step, *one) for one in stage))
             return ends
 
         self.workflow: Workflow[Any, Any] = render
@@ -130,7 +141,7 @@ class PoolWorkload:
             ledger, POOL, is_calm=is_calm and not interrupts
         )
         self.workflows = [self.workflow, self.once.workflow]
-        self._steps = [locate, crunch, self.once.served]
+        self._steps = [locate, crunch, stamp, self.once.served]
 
     def serve(self, process: Process, slots: int | None = None) -> None:
         """Have a process serve both of its pools."""
@@ -150,6 +161,8 @@ class PoolWorkload:
             world.marks.hit("pool:private")
             if pool != private_pool(process):
                 blame(f"step {key} of {pool} runs in {private_pool(process)}")
+        if not cast("WorkerJob", current_step()).is_counted:
+            world.marks.hit("pool:extra")
         if key in self.calls:
             world.marks.hit("pool:repeated")
             if self._is_calm:
@@ -191,6 +204,9 @@ def _draw_plan(random: Random) -> Plan:
         timeouts_ms = [5, 100, 1_500] if is_private else [0, 0, 5, 100]
         return is_private, random.choice([0, 0, 20, 200, 200, 1_300]), random.choice(timeouts_ms)
 
+    if random.random() < 0.2:
+        times_ms = [[0] * 2 * BURST_MIN, [*[0] * BURST_MIN, random.choice([0, 200]), 0, 0]]
+        return [[(False, time_ms, 0) for time_ms in stage] for stage in times_ms]
     sizes = [random.randint(1, 3) for _ in range(random.randint(1, 2))]
     return [[draw_job() for _ in range(size)] for size in sizes]
 

@@ -139,6 +139,18 @@ def test_a_replica_without_the_code_stays_primary_if_it_was_chosen():
     assert fitter_after(group, chosen, HANDOVER_INTERVAL_NS) is None
 
 
+def test_a_primary_hands_over_for_code_that_it_lacks_only_since_it_was_chosen():
+    group, old, chosen, third = lacking_code(1, 0)
+    old.node.hand_over(chosen.slot)
+    group.times.run(1_000)
+    policy = chosen.node.handover_policy
+    assert policy.successor_with_code() is None
+
+    chosen.node.replica.state.missing_code_count = 2
+
+    assert policy.successor_with_code() in (old.slot, third.slot)
+
+
 def test_a_rollback_ends_without_the_code_although_the_drained_primary_has_it():
     group, old, first, _ = lacking_code(1, 1)
     old.node.replica.state.is_drained = True

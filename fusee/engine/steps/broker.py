@@ -23,7 +23,7 @@ docs/internals/remote-steps.md has the rules.
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from itertools import chain, count
+from itertools import chain, count, islice
 from typing import Any
 
 from msgspec.structs import replace
@@ -53,6 +53,8 @@ OUTCOME_BYTES_MAX = 256 * MIB
 EVENTS_MAX = 10_000
 """The most events in one answer. An owner that has more unread gets no heartbeats."""
 ENDED_MAX = 20_000
+PREFETCH_SCAN_MAX = 256
+"""Among this many of a step's oldest offers, a prefetch looks for those of one owner."""
 _UNWANTED = ("left", "closed")
 
 
@@ -67,6 +69,8 @@ class Poll:
     ended: list[str] = field(default_factory=list[str])
     harmless: list[str] = field(default_factory=list[str])
     status: FinishStatus = "pending"
+    undecided: set[str] = field(default_factory=set[str])
+    """The tokens of its outcomes about which no owner has decided."""
     claims: int = 0
     ticks: int = 0
     has_news: bool = False
@@ -120,6 +124,10 @@ class _Offered:
     def need(self) -> Need:
         return Need(self.offer.pool, self.offer.step, self.attempt.declined_by)
 
+    @property
+    def may_wait(self) -> bool:
+        return self.offer.may_wait and self.attempt.may_prefetch
+
 
 @dataclass(slots=True)
 class _Lease:
@@ -128,6 +136,8 @@ class _Lease:
     is_stopping: bool = False
     is_told: bool = False
     """Whether a request that names the token has been answered early with that."""
+    is_prefetched: bool = False
+    """Whether its function may not have begun."""
 
 
 @dataclass(slots=True, eq=False)
@@ -146,6 +156,8 @@ class _Attempt:
     """Whether its offers wait in `LastCalls`, and not among the other ready ones."""
     orphan_ticks: int = 0
     limits: tuple[LimitUse, ...] = ()
+    may_prefetch: bool = True
+    """False once a prefetched call has lapsed, which counts as no loss (RP-23)."""
     finisher: str = ""
     """The step worker that has sent the last outcome."""
     declined_by: frozenset[int] = frozenset()
@@ -272,6 +284,10 @@ class Broker:
             if offer.limits:
                 attempt.limits = tuple(dict.fromkeys(LimitUse(*use) for use in offer.limits))
             self._meter.note(offer.pool)
+            if offer.lease and not (
+                offer.lease[0] in attempt.outcomes or offer.lease[0] in self._ended
+            ):
+                self._begin_lease(attempt, *offer.lease)
             if offer.state not in _UNWANTED:
                 self._ended.pop(attempt.id, None)  # A restore may have undone its end.
                 for token, outcome in attempt.outcomes.items():
@@ -284,7 +300,8 @@ class Broker:
             if poll in self._polls:  # Otherwise the owner hears "idle", and offers again.
                 assert poll is not None
                 poll.calls.append((offer.token, offer.call))
-                self._begin_lease(attempt, offer.token, poll.asked.worker)
+                lease = self._begin_lease(attempt, offer.token, poll.asked.worker)
+                lease.is_prefetched = poll.asked.prefetch > 0
                 offered.told = "running"
                 self._meter.count_start(attempt.pool)
         elif offer.token:
@@ -343,7 +360,8 @@ class Broker:
         """Take a step worker's request. `on_end` is called when its answer is complete."""
         poll, report = Poll(asked, on_end), asked.report
         is_full = self._outcome_bytes >= OUTCOME_BYTES_MAX or len(self._attempts) >= ATTEMPTS_MAX
-        if is_full and report and _id_of(report.token) not in self._attempts:
+        tokens = [report.token] if report else (token for token, _ in asked.outcomes)
+        if is_full and any(_id_of(token) not in self._attempts for token in tokens):
             raise Overloaded("too many attempts wait for their runs' owners; try again later")
         self._polls[poll] = self._woken[poll] = None
         for other in list(self._polls) if asked.is_closing else ():
@@ -356,8 +374,12 @@ class Broker:
             self._review_declined()
         for pool in asked.pools:
             self._meter.note(pool)
+        for pool, started in asked.direct_starts.items():
+            self._meter.count_start(pool, started)
         for token in asked.running:
             self._renew(poll, token)
+        for token, outcome in asked.outcomes:
+            self._finish(poll, token, outcome)
         if report is not None and report.is_outcome:
             self._finish(poll, report.token, report.data)
         elif report is not None and (attempt := self._renew(poll, report.token)) is not None:
@@ -373,10 +395,7 @@ class Broker:
 
     def _is_orphan(self, poll: Poll) -> bool:
         """Return whether a poll waits with an outcome that no owner has asked for."""
-        report = poll.asked.report
-        if report is None or poll not in self._finishers.get(report.token, ()):
-            return False
-        return not self._attempts[_id_of(report.token)].wanted_by()
+        return any(not self._attempts[_id_of(token)].wanted_by() for token in poll.undecided)
 
     def end_poll(self, poll: Poll) -> None:
         """Complete the answer to a poll as it is now. Idempotent."""
@@ -384,10 +403,10 @@ class Broker:
             return
         del self._polls[poll]
         report = poll.asked.report
-        if report is not None and poll in (waiting := self._finishers.get(report.token, [])):
-            waiting.remove(poll)
+        for token in poll.undecided:
+            (waiting := self._finishers[token]).remove(poll)
             if not waiting:
-                del self._finishers[report.token]
+                del self._finishers[token]
         if report and report.is_write and (attempt := self._attempts.get(_id_of(report.token))):
             attempt.writes.pop(poll, None)
         poll.on_end()
@@ -451,7 +470,9 @@ class Broker:
             return
         attempt = self._attempt_of(_id_of(token))
         self._end_lease(attempt, token)
-        self._finishers.setdefault(token, []).append(poll)
+        if token not in poll.undecided:
+            poll.undecided.add(token)
+            self._finishers.setdefault(token, []).append(poll)
         if token not in attempt.outcomes:
             attempt.outcomes[token], attempt.finisher = outcome, poll.asked.worker
             self._outcome_bytes += len(outcome)
@@ -465,6 +486,7 @@ class Broker:
         self._note_end(token, status)
         for poll in self._finishers.pop(token, ()):
             poll.status, self._woken[poll] = status, None
+            poll.undecided.discard(token)
 
     # ------------------------------------------------------------ time
 
@@ -480,7 +502,8 @@ class Broker:
                 lease.silent_ticks += 1
                 if lease.silent_ticks > TICKS_PER_LEASE:
                     self._end_lease(attempt, token)
-                    attempt.losses += 1
+                    attempt.may_prefetch = False
+                    attempt.losses += not lease.is_prefetched
                     attempt.runs_alone = attempt.losses >= STEP_LOSSES_MAX - 1
         self._has_new_ready |= bool(self._last_calls.queues or self._last_calls.alone)
         for offered in self._last_calls.tick():
@@ -598,17 +621,18 @@ class Broker:
                 self._serve(poll)
         if self._has_new_ready:
             self._has_new_ready = False
-            for poll in list(self._polls) if self._ready or self._last_calls.queues else ():
+            polls = self._polls if self._ready or self._last_calls.queues else ()
+            for poll in sorted(polls, key=lambda one: one.asked.prefetch > 0):  # Free slots first.
                 self._serve(poll)
 
     def _serve(self, poll: Poll) -> None:
         report = poll.asked.report
         is_undecided = report is not None and report.has_status and poll.status == "pending"
-        if poll not in self._polls or poll.claims or is_undecided:
+        if poll not in self._polls or poll.claims or is_undecided or poll.undecided:
             return
         if not (poll.calls or poll.has_news):
             self._claim(poll)
-        if not poll.claims and (poll.calls or poll.has_news or report is not None):
+        if not poll.claims and (poll.calls or poll.has_news or report or poll.asked.outcomes):
             self.end_poll(poll)
 
     def _claim(self, poll: Poll) -> None:
@@ -617,6 +641,8 @@ class Broker:
         if asked.is_unchecked:
             asked = replace(asked, pools=self._workers.without_passed(asked.pools))
         last_calls = self._last_calls
+        if asked.prefetch and not (last_calls.queues or last_calls.alone):
+            self._claim_prefetched(poll, asked)
         if asked.slots and (last_calls.queues or last_calls.alone):
             heads = last_calls.choose(asked)
             if heads:
@@ -632,6 +658,17 @@ class Broker:
                 return
             owner = offered.session
             self._claim_offer(poll, offered)
+
+    def _claim_prefetched(self, poll: Poll, asked: StepPoll) -> None:
+        """Ask the owner of the oldest offer that may wait for several attempts of that step."""
+        queues = self._ready.open_to(asked, self._workers.id_of(asked.worker))
+        heads = {head: queue for queue in queues if (head := next(iter(queue))).may_wait}
+        if heads:
+            first = min(heads, key=lambda one: one.rank)
+            oldest = islice(heads[first], PREFETCH_SCAN_MAX)
+            chosen = (one for one in oldest if one.session is first.session and one.may_wait)
+            for offered in list(islice(chosen, asked.prefetch)):
+                self._claim_offer(poll, offered)
 
     def _claim_offer(self, poll: Poll, offered: _Offered) -> None:
         offered.claim = poll

@@ -27,10 +27,10 @@ class PoolMeter:
         if len(self._started) < POOLS_MAX and not pool.startswith(PRIVATE_PREFIX):
             self._started.setdefault(pool, 0)
 
-    def count_start(self, pool: str) -> None:
-        """Count an attempt that a step worker has taken."""
+    def count_start(self, pool: str, count: int = 1) -> None:
+        """Count attempts that a step worker has taken."""
         if pool in self._started:
-            self._started[pool] += 1
+            self._started[pool] += count
 
     def tick(self, usage: Mapping[str, PoolUsage]) -> None:
         """Count for how long each pool has had attempts that no step worker can run."""

@@ -15,7 +15,7 @@ class PoolWorker:
     """It changes from time to time, so that the step worker may try what it has declined."""
     pools: set[str]
     steps: set[str]
-    """All that it has named, or none for all. A poll leaves out steps that cannot begin now."""
+    """All that it has named, or none for all. A poll may name only a part of them."""
     slots: int = 0
     """The most attempts for which it has asked at once."""
     is_unchecked: bool = False

@@ -32,6 +32,8 @@ class StepCall(Protocol):
     read_only: bool
     on_cancel: OnCancel
     options: StepOptions
+    is_replayed: bool
+    """Whether the call was made during a replay, so that an earlier owner may have begun it."""
     may_have_committed: bool
     """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
     step keeps it current."""

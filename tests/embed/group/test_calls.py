@@ -292,7 +292,7 @@ async def test_a_primary_of_another_release_says_what_it_lacks():
         group.elect(old)
         await group.settle()
         with pytest.raises(UnknownWorkflow, match=r"renamed@7 .* replica-0 .*versions: none"):
-            await new.engine.start(renamed, "a")
+            await new.engine.options(on_conflict="terminate_existing").start(renamed, "a")
         with pytest.raises(PayloadMismatch, match="replica-0"):
             await new.engine.start(before, "a", "ten")
         assert old.engine.runtime.core.table.latest("a") is None

@@ -1,5 +1,6 @@
 """The routes of step workers. docs/contribute/step-protocol.md specifies them."""
 
+from collections.abc import Mapping
 from typing import Annotated, Any
 
 import msgspec
@@ -21,6 +22,14 @@ _Token = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\.[0-9a-f]{16}$")]
 _Slots = Annotated[int, Meta(ge=0, le=STEP_SLOTS_MAX)]
 
 
+class TokenOutcome(msgspec.Struct, forbid_unknown_fields=True):
+    """An attempt's outcome, as `outcome` or `encrypted`."""
+
+    token: _Token
+    outcome: dict[str, Any] | None = None
+    encrypted: bytes = b""
+
+
 class PollBody(msgspec.Struct, forbid_unknown_fields=True):
     """What a step worker can take, and what it runs."""
 
@@ -31,10 +40,14 @@ class PollBody(msgspec.Struct, forbid_unknown_fields=True):
     has_key: bool = False
     running: Annotated[list[_Token], Meta(max_length=10_000)] = []
     closing: bool = False
+    prefetch: _Slots = 0
+    outcomes: Annotated[list[TokenOutcome], Meta(max_length=STEP_SLOTS_MAX)] = []
 
     def __post_init__(self) -> None:
-        if self.slots and not self.pools:
-            raise ValueError('a request with "slots" needs "pools"')
+        if (self.slots or self.prefetch) and not self.pools:
+            raise ValueError('a request with "slots" or "prefetch" needs "pools"')
+        if self.slots and self.prefetch:
+            raise ValueError('give "slots" and "prefetch" in separate requests')
 
 
 class FinishBody(PollBody, kw_only=True):
@@ -88,6 +101,7 @@ class StepsResponse(msgspec.Struct, omit_defaults=True):
     status: FinishStatus | None = None
     ended: list[str] = []
     harmless: list[str] = []
+    decided: list[str] | None = None
 
 
 async def poll_steps(call: ApiCall[NoParameters, PollBody]) -> StepsResponse:
@@ -127,15 +141,21 @@ async def write_step_items(call: ApiCall[NoParameters, StepWriteBody]) -> StepsR
 async def finish_step(call: ApiCall[NoParameters, FinishBody]) -> StepsResponse:
     """Send the outcome of a remote step's attempt. Repeat it while the status is "pending"."""
     body = call.body
+    if body.outcomes:
+        raise ValueError('send "outcomes" with a poll')
+    return await _ask(call, body, StepReport(body.token, True, _outcome_in(body, call.sent)))
+
+
+def _outcome_in(body: FinishBody | TokenOutcome, sent: Mapping[str, Any]) -> bytes:
     if (body.outcome is None) == (not body.encrypted):
         raise ValueError('give "outcome", as {"value": ...} or {"failure": {"message": ...}}')
-    outcome = _ciphertext(body.encrypted) or msgspec.json.encode(call.sent["outcome"])
+    outcome = _ciphertext(body.encrypted) or msgspec.json.encode(sent["outcome"])
     try:
         if body.outcome is not None:
             msgspec.json.decode(outcome, type=StepResult)
     except msgspec.ValidationError as error:
         raise ValueError(f"invalid outcome: {error}") from None
-    return await _ask(call, body, StepReport(body.token, True, outcome))
+    return outcome
 
 
 def _ciphertext(given: bytes) -> bytes:
@@ -146,7 +166,12 @@ def _ciphertext(given: bytes) -> bytes:
 
 async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | None) -> StepsResponse:
     poll = StepPoll(
-        body.worker, body.pools, body.steps, body.slots, body.running, report, body.closing
+        *(body.worker, body.pools, body.steps, body.slots, body.running, report, body.closing),
+        prefetch=body.prefetch,
+        outcomes=[
+            (one.token, _outcome_in(one, call.sent["outcomes"][index]))
+            for index, one in enumerate(body.outcomes)
+        ],
     )
     reply = await call.target.call(PollStepsRequest(poll, body.has_key))
     attempts = [
@@ -154,7 +179,9 @@ async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | Non
         for token, data in reply.calls
     ]
     status = reply.status if report is not None and report.has_status else None
-    return StepsResponse(attempts, reply.stop, reply.lease_s, status, reply.ended, reply.harmless)
+    return StepsResponse(
+        attempts, reply.stop, reply.lease_s, status, reply.ended, reply.harmless, reply.decided
+    )
 
 
 ROUTES = tuple(
