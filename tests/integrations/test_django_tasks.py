@@ -12,6 +12,7 @@ import pytest
 import sqlalchemy as sa
 
 from cluster.local.ports import free_ports
+from fusee import Context, Engine, workflow
 from tests.integrations.apps import plain_engine
 from tests.integrations.django_site import BACKEND, Site
 from tests.support.waiting import wait_until
@@ -280,6 +281,34 @@ def test_code_cancels_a_task_in_the_outbox_in_its_queue_and_in_its_process(site,
     for one in (unsent, queued, running):
         assert [name for name, _ in site.reached(one)["errors"]] == ["WorkflowCancelled"]
     assert not list(site.directory.glob("never.*"))
+
+
+def stored_step(call: dict, args: list, kwargs: dict): ...
+
+
+@workflow(name="django.task")
+async def of_release_0_6(ctx: Context, call: dict, args: list, kwargs: dict) -> object:
+    """Record the step of a task, under another name if the task has an argument."""
+    unserved = ctx.options(name=args[0] if args else call["task"], pool="none")
+    return await unserved.step(stored_step, call, args, kwargs)
+
+
+def test_an_open_run_of_release_0_6_finishes_and_a_held_one_is_not_running(site):
+    call = {"task": "blog.tasks.echo", "backend": "default", "queue": "default", "priority": 0}
+    call |= {"enqueued_at": "2026-01-01T00:00:00Z", "run_after": None}
+    begun, held = (f"task-{digit * 32}" for digit in "01")
+    with Engine.open(site.directory / ".fusee", workflows=[of_release_0_6]) as engine:
+        for result_id, args in [(begun, []), (held, ["another step"])]:
+            run = engine.sync.start(of_release_0_6, result_id, call, args, {})
+            wait_until(run.describe, lambda info: info.pending)
+    site.migrate()
+    site.serve()
+
+    site.command()
+
+    assert site.value(begun) == [[], {}]
+    wait_until(lambda: "nondeterminism" in fusee(site, "runs", "show", held))
+    assert site.result(held)["status"] == "READY"
 
 
 def test_a_second_backend_has_its_own_database_and_engine(site, url):

@@ -7,6 +7,7 @@ from django.urls import path
 
 from blog import tasks
 from blog.models import Post
+from blog.releases import order
 
 
 def enqueue(name, args, kwargs, run_after=None, post=None, rolls_back=False, **using):
@@ -47,4 +48,6 @@ def view(request, function):
         return JsonResponse({"status": type(error).__name__, "text": str(error)})
 
 
-urlpatterns = [path(one.__name__, view, {"function": one}) for one in (enqueue, result, cancel)]
+urlpatterns = [
+    path(one.__name__, view, {"function": one}) for one in (enqueue, result, cancel, order)
+]
