@@ -9,7 +9,7 @@ from contextlib import closing
 
 import pytest
 
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 from tests.support.children import environment
 from tests.support.processes import start_python
 

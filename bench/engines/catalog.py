@@ -86,6 +86,10 @@ TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.39.0")
 CELERY_SDK = _sdk(
     "celery-sdk", "celery[redis]==5.7.0", "kombu==5.7.0", "redis==8.2.1", "hiredis==3.5.0"
 )
+DJANGO_SDK = _sdk(
+    "django-sdk", "django==6.1.4", _PSYCOPG, *map(_as_installed, ("click", "cronsim", "msgspec"))
+)
+"""Django, with Fusee's dependencies."""
 DBOS_NODE_SDK = Component("dbos-node-sdk", "npm", ("@dbos-inc/dbos-sdk@5.3.0",))
 RESTATE_NODE_SDK = Component("restate-node-sdk", "npm", ("@restatedev/restate-sdk@1.18.4",))
 POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
@@ -147,6 +151,8 @@ TASK_CONTENDERS = (
     Contender("celery-prefork", "Celery, prefork", _IN_REDIS, CELERY_SDK, REDIS),
     Contender("fusee-unpooled", "Fusee, without a pool", "its log, flushed"),
     Contender("celery-solo", "Celery, solo", _IN_REDIS, CELERY_SDK, REDIS),
+    Contender("fusee-group", "Fusee, a pool of three replicas", _IN_QUORUM, nodes=3),
+    Contender("django-tasks", "Fusee, Django's tasks", _IN_POSTGRESQL, DJANGO_SDK, POSTGRESQL),
 )
 """Their drivers are in `bench/placement/`."""
 

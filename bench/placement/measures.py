@@ -118,8 +118,8 @@ async def cpu(plan: Plan) -> list[Row]:
     async with open_site(plan.directory, 4, program=WORKER) as site:
         await warm_up(site)
         for name, title, is_async, bound in (
-            ("cpu", "CPU of an empty served step / a local one", False, {"at_most": 4}),
-            ("cpu_async", "  the same with an async function", True, {}),
+            ("cpu", "CPU of an empty served step / a local one", False, {"at_most": 2.5}),
+            ("cpu_async", "  the same with an async function", True, {"at_most": 2.5}),
         ):
             cost = partial(step_cpu_us, site, steps=steps, is_async=is_async)
             pairs = [(await cost(POOL), await cost(None)) for _ in range(plan.size(5, 1))]

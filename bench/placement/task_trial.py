@@ -77,12 +77,12 @@ class Producers:
             self._enqueue(number, time.monotonic_ns())
 
 
-def measure(producers: Producers, burst: int, paced: int) -> dict[str, object]:
+def measure(producers: Producers, workers: int, burst: int, paced: int) -> dict[str, object]:
     """Return the rate and the CPU time of a burst, and the waits of tasks at a low rate."""
     deadline_s = time.monotonic() + DEADLINE_S
-    while len(producers.pids) < WORKERS:  # The warm-up also waits for workers that start late.
+    while len(producers.pids) < workers:  # The warm-up also waits for workers that start late.
         if time.monotonic() > deadline_s:
-            raise TimeoutError(f"only {len(producers.pids)} of {WORKERS} workers run tasks")
+            raise TimeoutError(f"only {len(producers.pids)} of {workers} workers run tasks")
         producers.run(burst // 10)
     waits_us = [(started - sent) / 1000 for sent, started in producers.run(paced, PACED_PER_S)]
     before_s = cpu_s()
@@ -102,7 +102,10 @@ async def trial(name: str, directory: Path, cache: Path, burst: int, paced: int)
     os.environ[STAMPS_VARIABLE] = str(stamps)
     started = importlib.import_module(f"bench.placement.on_{engine}").started
     async with started(variant, directory, cache) as enqueue:
-        figures = await asyncio.to_thread(measure, Producers(enqueue, stamps), burst, paced)
+        workers = 3 if variant == "group" else WORKERS
+        figures = await asyncio.to_thread(
+            measure, Producers(enqueue, stamps), workers, burst, paced
+        )
     print(json.dumps(figures))
 
 

@@ -8,18 +8,37 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
 from bench.engines.catalog import Contender
 from bench.harness.deployment import ROOT, BenchmarkError
-from bench.harness.rows import Row, checked, failed_row, progress
+from bench.harness.rows import Limit, Row, checked, failed_row, progress
 from bench.harness.stats import median_ratio, p50, p99
 
-SERVED = "fusee-served"
 TRIALS = 3
 SIZES, SIZES_QUICK = (2_000, 300), (200, 20)
 """The tasks of a trial's burst, and those that it sends at a low rate."""
+
+
+class Comparison(NamedTuple):
+    """One of Fusee's contenders, those of Celery that it is compared with, and the bounds."""
+
+    name: str
+    title: str
+    engine: str
+    rivals: str = "celery-"
+    rate_min: float = 0
+    wait_max: float = 0
+
+
+COMPARISONS = (
+    Comparison("task", "of the served pool / Celery's best", "fusee-served", "celery-", 1.1, 1.1),
+    Comparison("unpooled", "without a pool / Celery's best", "fusee-unpooled", rate_min=1.8),
+    Comparison("group", "of three replicas / Celery's best", "fusee-group"),
+    Comparison("django", "of Django's tasks / Celery's prefork", "django-tasks", "celery-prefork"),
+)
 
 
 class Trial(msgspec.Struct):
@@ -33,6 +52,7 @@ class Trial(msgspec.Struct):
 def run_trial(engine: Contender, place: Path, cache: Path, sizes: Sequence[int]) -> Trial:
     """Measure an engine in new processes, on a new directory."""
     python = cache / engine.sdk.name / "bin" / "python" if engine.sdk else sys.executable
+    place.chmod(0o711)  # Under root, PostgreSQL runs as another user.
     with tempfile.TemporaryDirectory(dir=place) as directory:
         arguments = map(str, (engine.name, directory, cache, *sizes))
         command = [python, "-m", "bench.placement.task_trial", *arguments]
@@ -64,31 +84,32 @@ def wait_row(rates: Row) -> Row:
 
 
 def comparison(trials: Mapping[str, Sequence[Trial]]) -> list[Row]:
-    """Compare each figure of the served pool with Celery's best, in the trials of each round."""
-    theirs = [found for name, found in trials.items() if name.startswith("celery-")]
-    if SERVED not in trials or not theirs:
-        return []
+    """Compare Fusee's figures with Celery's best, in the trials of each round."""
+    rows: list[Row] = []
+    for one in COMPARISONS:
+        theirs = [found for name, found in trials.items() if name.startswith(one.rivals)]
+        if one.engine in trials and theirs:
+            rows += _compared(one, trials[one.engine], theirs)
+    return rows
 
+
+def _compared(one: Comparison, ours: Sequence[Trial], theirs: list[Sequence[Trial]]) -> list[Row]:
     def ratios(figure: Callable[[Trial], float]) -> list[float]:
-        ours = list(map(figure, trials[SERVED]))
-        return [median_ratio(ours, list(map(figure, pool))) for pool in theirs]
+        return [median_ratio(list(map(figure, ours)), list(map(figure, pool))) for pool in theirs]
 
     rate = min(ratios(lambda trial: trial.per_s))
     median = max(ratios(lambda trial: p50(trial.waits_us)))
     tail = max(ratios(lambda trial: p99(trial.waits_us)))
+    rate_limits = [Limit("ratio", "", at_least=one.rate_min)] if one.rate_min else []
+    wait_limits = [Limit("p50_ratio", "p50", at_most=one.wait_max)] if one.wait_max else []
     return [
+        Row(f"{one.name}_rate", f"rate {one.title}", f"{rate:.2f}", {"ratio": rate}, rate_limits),
         Row(
-            "task_rate",
-            "rate of the served pool / Celery's best",
-            f"{rate:.2f}",
-            {"ratio": rate},
-            notes=["the aim is 2"],
-        ),
-        Row(
-            "task_wait",
-            "its time to start / Celery's best: p50, p99",
+            f"{one.name}_wait",
+            "  its time to start, relative: p50, p99",
             f"{median:.2f}, {tail:.2f}",
             {"p50_ratio": median, "p99_ratio": tail},
+            wait_limits,
         ),
     ]
 

@@ -13,6 +13,7 @@ from contextlib import AsyncExitStack
 from bench.placement.workflows import POOL, QUEUES, STEPS, WORKFLOWS
 from cluster.local.children import end_with_parent
 from fusee import Context, Engine, workflow
+from fusee.loop.host_support import new_loop
 
 IDLE = "idle"
 FLEET_VARIABLE = "BENCH_FLEET"
@@ -46,4 +47,4 @@ async def serve(url: str, name: str, count: int) -> None:
 
 if __name__ == "__main__":
     end_with_parent()
-    asyncio.run(serve(sys.argv[1], sys.argv[2], int(sys.argv[3])))
+    asyncio.run(serve(sys.argv[1], sys.argv[2], int(sys.argv[3])), loop_factory=new_loop)

@@ -15,7 +15,7 @@ from bench.harness.machine import CpuShare, NotADisk, check_disk, describe, head
 from bench.harness.rows import Row, checked, exit_code, failed_row, table
 from bench.server.measures import MEASURES, Plan
 from fusee.cli.server import raise_file_limit
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 
 MEASURE_S_MAX = 300.0
 

@@ -18,7 +18,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Protocol
 
 from cluster.local.children import ROOT, end_with_parent
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

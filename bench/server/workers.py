@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from bench.server.workflows import WORKFLOWS
 from cluster.local.children import end_with_parent
 from fusee import Engine, WorkerConfig
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 
 
 async def serve(url: str, name: str, count: int) -> None:

@@ -33,7 +33,7 @@ from fusee.cli.supervisor import (
 )
 from fusee.embed.arguments import cluster_of, is_server_url
 from fusee.embed.engine import Engine
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 from fusee.telemetry.export import exporting
 lazy from fusee.cli.run_workers import run_workers
 

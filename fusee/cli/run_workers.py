@@ -18,7 +18,7 @@ from fusee.cli.server import exporting_spans, raise_file_limit
 from fusee.cli.stop_requests import StopRequests
 from fusee.cli.supervisor import Supervisor, exit_after_s
 from fusee.embed.arguments import is_server_url
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 from fusee.runtime.config import EngineConfig, tls_files_of
 from fusee.runtime.config_loader import CONFIG_VARIABLE, LoadedConfig
 from fusee.runtime.systemd import SystemdNotifier

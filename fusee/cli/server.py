@@ -18,7 +18,7 @@ from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.embed.arguments import cluster_of
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 from fusee.server import Server
 from fusee.telemetry.export import exporting
 lazy from fusee.runtime.config import EngineConfig

@@ -46,7 +46,7 @@ from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.environment import Environment
-from fusee.node.node_thread import new_loop
+from fusee.loop.host_support import new_loop
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY, EngineConfig, policy_of
 from fusee.runtime.config_loader import load_config, load_process_config

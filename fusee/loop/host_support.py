@@ -11,6 +11,7 @@ import asyncio
 import asyncio.events
 import sys
 from _asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
+from contextlib import suppress
 from types import FunctionType
 from typing import Any
 
@@ -44,6 +45,16 @@ def new_thread_loop() -> asyncio.AbstractEventLoop:
     if "trio_asyncio" in sys.modules or threads_are_greenlets():
         return asyncio.SelectorEventLoop()
     return asyncio.new_event_loop()
+
+
+def new_loop() -> asyncio.AbstractEventLoop:
+    """Return the fastest loop: uvloop's where that is installed, except under gevent."""
+    if not threads_are_greenlets():
+        with suppress(ImportError):
+            import uvloop
+
+            return uvloop.new_event_loop()
+    return new_thread_loop()
 
 
 def _prefer_run_loops() -> None:

@@ -18,7 +18,6 @@ import threading
 from collections import deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
-from contextlib import suppress
 from typing import Protocol
 
 from fusee.io.host.background import SerialExecutor
@@ -26,7 +25,7 @@ from fusee.io.host.gil import SWITCH_INTERVAL
 from fusee.io.host.wakeup import Wake, Wakeup, direct_wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
-from fusee.loop.host_support import new_thread_loop, threads_are_greenlets
+from fusee.loop.host_support import new_loop
 from fusee.node.addresses import ReplicaAddresses
 from fusee.node.admin.handler import AdminHandler
 from fusee.node.admin.handover import HandoverBridge
@@ -479,16 +478,6 @@ class NodeThread:
         if self._history_file is not None and self._is_history_unsaved:
             self._is_history_unsaved = False
             self._history_file.save(self.node.tracker.history)
-
-
-def new_loop() -> asyncio.AbstractEventLoop:
-    """Return a loop for the node: uvloop's where that is installed, except under gevent."""
-    if not threads_are_greenlets():
-        with suppress(ImportError):
-            import uvloop
-
-            return uvloop.new_event_loop()
-    return new_thread_loop()
 
 
 def _ignore_snapshot(snapshot: NodeSnapshot) -> None:

@@ -20,6 +20,7 @@ from fusee.api.step_documents import is_encrypted
 from fusee.base.declined import StepDeclined
 from fusee.base.errors import PayloadError
 from fusee.io.host.environment import Environment
+from fusee.loop.host_support import new_loop
 from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.sdk.step import StepSpec
 from fusee.step_worker.api import StepApi, tls_context
@@ -103,7 +104,7 @@ class HttpWorker(StepWorker):
     def in_thread(cls, steps: Iterable[StepSpec], api: StepApi, **options: Any) -> HttpWorker:
         """Start a worker on a loop in a new thread. `close_thread` ends it."""
         by_name = {(spec.pool, spec.name): spec for spec in steps}
-        worker = cls(by_name, api, asyncio.new_event_loop(), **options)
+        worker = cls(by_name, api, new_loop(), **options)
         worker._loop.call_soon(worker.start)
         worker._thread.start()
         return worker

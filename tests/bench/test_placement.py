@@ -25,10 +25,11 @@ def test_each_figure_is_compared_with_the_better_pool_of_celery() -> None:
     }
     rounds = {name: [trial] for name, trial in trials.items()}
 
-    rate, wait = comparison(rounds)
+    rate, wait, unpooled, _ = comparison(rounds)
 
     assert (rate.figures, wait.figures) == ({"ratio": 2}, {"p50_ratio": 2, "p99_ratio": 0.5})
-    del rounds["fusee-served"]
+    assert (unpooled.figures, wait.verdict) == ({"ratio": 30}, "NOT REACHED")
+    del rounds["celery-prefork"], rounds["celery-solo"]
     assert comparison(rounds) == []
 
 
@@ -44,14 +45,14 @@ def test_the_rate_is_compared_round_by_round() -> None:
 @pytest.mark.real
 @pytest.mark.slow
 def test_a_smoke_test_measures_each_kind_of_row(tmp_path: Path) -> None:
-    names = ["queue_4", "one_run", "replicas", "cpu", "fleets", "fusee-served"]
+    names = ["queue_4", "one_run", "replicas", "cpu", "fleets", "fusee-served", "fusee-group"]
     options = [f"--dir={tmp_path}", f"--json={tmp_path}/out.json"]
 
     done = run("bench.placement", "--quick", *options, *(f"--only={name}" for name in names))
 
     assert done.returncode in (0, 1), done.stderr  # Such short rounds may miss a bound.
     rows = {row["name"]: row for row in json.loads((tmp_path / "out.json").read_text())["rows"]}
-    assert [row["problem"] for row in rows.values()] == [""] * 12
+    assert [row["problem"] for row in rows.values()] == [""] * 14
     for name in ("one_run", "replicas"):  # Without a pool, one run has only its owner's slot.
         assert rows[f"{name}_local"]["figures"]["busy"] <= 1 < rows[name]["figures"]["busy"]
     assert [path.name for path in tmp_path.iterdir()] == ["out.json"]

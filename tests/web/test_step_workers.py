@@ -30,6 +30,7 @@ from fusee.sdk.step import pool_steps_in, spec_of
 from fusee.server import Server
 from fusee.step_worker.api import StepApi
 from fusee.step_worker.http_worker import HttpWorker
+from fusee.step_worker.slots import Slots
 from tests.support.aio import in_loop
 from tests.support.children import environment
 from tests.support.waiting import wait_until
@@ -212,6 +213,16 @@ async def exporting(ctx: Context, fails: bool) -> int:
     return await ctx.step(export, fails)
 
 
+@fusee.step(pool="shop")
+def is_prefetched(number: int) -> tuple[int, bool]:
+    return number, not fusee.current_step().is_counted
+
+
+@workflow
+async def bursting(ctx: Context) -> list[tuple[int, bool]]:
+    return await asyncio.gather(*(ctx.step(is_prefetched, number) for number in range(200)))
+
+
 def moved_archive(module=__name__):
     @fusee.step(pool="shop", name="archive")
     def moved() -> str:
@@ -227,7 +238,7 @@ async def archiving(ctx: Context, module: str = __name__) -> str:
 
 
 WORKFLOWS = [talking, filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
-WORKFLOWS += [exporting, archiving, sending_tags]
+WORKFLOWS += [bursting, exporting, archiving, sending_tags]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -431,6 +442,16 @@ def test_details_do_not_overtake_a_write_that_never_arrives(monkeypatch):
             wait_until(lambda: beats)
         with working(client.port):
             assert (run.result(), set(beats)) == (0, {b"0"})
+
+
+@pytest.mark.parametrize("keys", [(), (KEY,)], ids=["plain", "encrypted"])
+def test_short_steps_are_prefetched(keys, monkeypatch):
+    monkeypatch.setattr(Slots, "mean_ns", lambda *_: 0)  # A busy machine must not make them long.
+    with served(key=list(keys) or None) as (engine, client), working(client.port, keys=keys):
+        numbers, were_prefetched = zip(*engine.run(bursting, "a"), strict=True)
+
+    assert numbers == tuple(range(200))
+    assert any(were_prefetched)
 
 
 def test_a_value_that_the_api_refuses_holds_the_run():
