@@ -80,8 +80,8 @@ async def run_task(
     except TaskRetried as retried:
         return again(_after_failure(call, *retried.args[1:]), retried.args[0])
     except (fusee.StepTimeout, fusee.StepWorkerLost, fusee.RetriesExhausted) as lost:
-        is_death = isinstance(last := getattr(lost, "last", None), ChildProcessError)
-        error = last if is_death else lost
+        last = getattr(lost, "last", None)
+        error = last if isinstance(last, ChildProcessError) else lost
         now_s = ctx.now().timestamp()
         if is_once or (delay_s := retry_delay_s(call, error, now_s, ctx.rng)) is None:
             raise error from None
