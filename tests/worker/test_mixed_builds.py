@@ -3,6 +3,7 @@
 import asyncio
 import re
 from dataclasses import dataclass
+from enum import Enum
 from pathlib import Path
 
 import pytest
@@ -273,3 +274,47 @@ async def test_a_step_that_was_handed_back_can_time_out_or_be_cancelled(tmp_path
         with pytest.raises(fusee.WorkflowCancelled):
             await in_time(cancelled.result())
         await until(lambda: not pools_of(site)["p"].waiting)
+
+
+class OldState(Enum):
+    DONE = "done"
+
+
+class State(Enum):
+    DONE = "done"
+    CUT = "cut"
+
+
+@with_manual_time
+async def test_a_result_that_only_the_other_build_reads_is_computed_again_for_it(tmp_path):
+    calls = []
+
+    @pooled
+    async def old() -> OldState:
+        return OldState.DONE
+
+    @pooled
+    async def new() -> State:
+        calls.append(current_step().key)
+        return State.CUT
+
+    def job_of(step):
+        async def job(ctx: Context) -> str:
+            return (await ctx.step(step)).value
+
+        return workflow(job)
+
+    async with deployed(tmp_path) as site:
+        client = await site.join()
+        client.serve("p", steps=[new])
+        (owner,) = await site.workers(1, job_of(old))
+        run = await in_time(client.start(job_of(old), "a"))
+        await until(lambda: calls)
+        await pass_time(2)
+        assert "'cut' is not a value of enum OldState" in (await run.describe()).held_text
+
+        await in_time(owner.close())
+        await site.workers(1, job_of(new))
+
+        assert await in_time(run.result()) == "cut"
+        assert calls == ["a/1/1", "a/1/1"]
