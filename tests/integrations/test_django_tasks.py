@@ -209,6 +209,34 @@ def test_commands_take_only_their_own_backends_queues_and_tasks(site):
     assert {site.value(one)[0] for one in later} == {"gpu"}
 
 
+def test_a_decorated_task_waits_only_for_a_build_that_it_needs(site):
+    site.migrate()
+    site.serve()
+    old = site.command("--threads", BLOG_BUILD="old")
+    newer = site.enqueue("sign", kwargs={"author_id": 7, "language": "de"})
+
+    # Only the old build has the decorator that completes this call.
+    assert site.value(site.enqueue("review", "a")) == "a by author 0"
+    wait_until(lambda: f"{newer} RUNNING" in site.notes())
+    shown = partial(fusee, site, "runs", "show", newer)
+    wait_until(lambda: "handed it back" in shown() or site.result(newer)["errors"], every_s=0.2)
+    assert site.result(newer)["status"] == "READY"
+    assert "unexpected keyword argument 'language'" in shown()
+    assert site.notes().count(f"{newer} RUNNING") == 1
+
+    site.kill(old)
+    site.command("--threads")
+    done = site.reached(newer)
+    assert (done["value"], done["attempts"], done["errors"]) == ("author 7 in de", 1, [])
+    mistaken = site.enqueue("sign", kwargs={"colour": "red"})
+    assert site.reached(mistaken)["errors"][0][0] == "TypeError"
+
+    site.serve(BLOG_BUILD="old")  # An error in the task's body is no reason to hand it back.
+    broken = site.enqueue("sign", kwargs={"language": "broken"})
+    assert site.reached(broken)["errors"][0][0] == "TypeError"
+    assert site.notes().count("signed in broken") == 1
+
+
 def test_a_task_that_kills_its_process_or_overruns_fails_alone(site):
     once, short = {"at_most_once": True, "retry": {}}, {"timeout": "2s"}
     site.configure(["default", "once", "short"], policies={"once": once, "short": short})

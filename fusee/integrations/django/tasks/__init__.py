@@ -1,9 +1,9 @@
 """A backend for `django.tasks` (docs/integrate/django-tasks.md).
 
 `backend` enqueues and cancels tasks, `results` reads what has become of them, and `call` is what is
-stored of one. `workflow` decides when a task runs, and `execution` calls it. `options` reads the
-settings, `link` has what the threads of a process share, and `api` chooses between Django's own
-package and its backport.
+stored of one. `workflow` decides when a task runs, and `execution` calls it, if `signatures` finds
+that its arguments fit. `options` reads the settings, `link` has what the threads of a process
+share, and `api` chooses between Django's own package and its backport.
 """
 
 __all__ = ["Backend"]

@@ -18,10 +18,10 @@ from fusee.api.requests import ControlRequest
 from fusee.base.names import check_name
 from fusee.integrations.django.tasks import api
 from fusee.integrations.django.tasks.call import Call, as_json, find_task, result_of
-from fusee.integrations.django.tasks.execution import mismatch_of
 from fusee.integrations.django.tasks.link import ANSWER_S, Link
 from fusee.integrations.django.tasks.options import OPTIONS, check_options, policy_of
 from fusee.integrations.django.tasks.results import decoded, result_of_row, result_of_run
+from fusee.integrations.django.tasks.signatures import mismatch_of, shape_of
 from fusee.integrations.django.tasks.workflow import pool_of, run_task
 
 _RESULT_ID = re.compile(r"task-[0-9a-f]{32}")
@@ -83,6 +83,7 @@ class Backend(api.BaseTaskBackend):
             due,
             is_listed=name in self._queues,
             fits=not mismatch_of(task, args, kwargs),
+            shape=shape_of(task.func),
             timeout_s=policy.timeout_s,
             at_most_once=policy.at_most_once,
         )

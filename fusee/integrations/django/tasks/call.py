@@ -16,6 +16,9 @@ from fusee.integrations.django.tasks import api
 WORKER_ID = "fusee"
 """Django counts attempts by these IDs. A call that repeats an interrupted one is no new attempt."""
 
+type Shape = tuple[int, int]
+"""Checksums of a task's decorators and of its parameters. They tell builds apart."""
+
 
 class Call(msgspec.Struct, frozen=True):
     """One enqueued call of a task, without its arguments. It is stored, so it stays compatible."""
@@ -32,6 +35,10 @@ class Call(msgspec.Struct, frozen=True):
     """Whether the settings name its queue, so that the engine has a queue of that name."""
     fits: bool = False
     """Whether the task has taken these arguments in the build that has enqueued it."""
+    shape: Shape | None = None
+    """The task's shape in that build."""
+    refusals: tuple[tuple[Shape, str], ...] = ()
+    """Each shape whose decorators could not pass these arguments to the task, with the reason."""
     timeout_s: float | None = None
     at_most_once: bool = False
     """Both are from the settings of that build, because the run's owner may have older ones."""

@@ -1,12 +1,10 @@
 """Call a task in the command that has taken it, by default in a step process."""
 
-import inspect
 import random
 import time
-from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 from django.apps import apps
@@ -27,13 +25,22 @@ from fusee.integrations.django.tasks.call import (
     with_value,
 )
 from fusee.integrations.django.tasks.options import policy_of
+from fusee.integrations.django.tasks.signatures import is_refusal, known_mismatch, shape_of
 from fusee.sdk.current import CURRENT
-
-_signature = cache(inspect.signature)
 
 
 class TaskHandedBack(Exception):
     """The command cannot call the task, and has not begun to. Journals store this name."""
+
+
+class TaskRefused(Exception):
+    """The task's decorators have run, but could not call it. Journals store this name.
+
+    Its arguments are the reason, and the two parts of the task's `Shape` in this build.
+    """
+
+    def __str__(self) -> str:
+        return f"the task does not take the arguments of this call: {self.args[0]}"
 
 
 class TaskAccepted(Exception):
@@ -94,19 +101,8 @@ def _obstacle(call: Call, args: list[Any], kwargs: dict[str, Any]) -> str:
         task = find_task(call.task)
     except api.InvalidTask as error:
         return str(error)
-    # Arguments that have never fitted are a mistake, or a decorator completes them.
-    if call.fits and (mismatch := mismatch_of(task, args, kwargs)):
+    if mismatch := known_mismatch(task, call, args, kwargs):
         return f"the task {call.task} does not take the arguments of this call: {mismatch}"
-    return ""
-
-
-def mismatch_of(task: api.Task[..., Any], args: list[Any], kwargs: dict[str, Any]) -> str:
-    """Return why some arguments do not fit the parameters of a task, or ""."""
-    function: Callable[..., Any] = task.func
-    try:
-        _signature(function).bind(*[None] * task.takes_context, *args, **kwargs)
-    except TypeError as error:
-        return str(error)
     return ""
 
 
@@ -124,6 +120,8 @@ def _call(result_id: str, call: Call, args: list[Any], kwargs: dict[str, Any]) -
         signals.task_started.send_robust(sender, task_result=running)
         value = as_json(task.call(*context, *running.args, **running.kwargs))
     except BaseException as error:
+        if is_refusal(task, call, error):
+            raise TaskRefused(str(error), *shape_of(task.func)) from error
         errors = [described(error)]
         failed = result(status.FAILED, finished_at=timezone.now(), errors=errors)
         signals.task_finished.send_robust(sender, task_result=failed)

@@ -26,6 +26,7 @@ from fusee.integrations.django.tasks.call import Call, described
 from fusee.integrations.django.tasks.execution import (
     TaskAccepted,
     TaskHandedBack,
+    TaskRefused,
     TaskRetried,
     execute,
     retry_delay_s,
@@ -77,6 +78,10 @@ async def run_task(
         return again(replace(call, stage="accepted", acceptances=call.acceptances + 1))
     except TaskHandedBack, fusee.PoolTimeout:
         return again(replace(call, stage="handed_back"))
+    except TaskRefused as refused:
+        reason, decorators, parameters = refused.args
+        refusals = *call.refusals, ((decorators, parameters), reason[:TRACEBACK_CHARS_MAX])
+        return again(replace(call, stage="handed_back", refusals=refusals))
     except TaskRetried as retried:
         return again(_after_failure(call, *retried.args[1:]), retried.args[0])
     except (fusee.StepTimeout, fusee.StepWorkerLost, fusee.RetriesExhausted) as lost:

@@ -1,3 +1,4 @@
+import functools
 import os
 import sys
 import time
@@ -117,3 +118,36 @@ else:
     @task
     def greet(name):
         return f"hi {name}"
+
+
+def with_author(function):
+    @functools.wraps(function)
+    def call(*args, author_id=0, **kwargs):
+        return function(*args, author=f"author {author_id}", **kwargs)
+
+    return call
+
+
+if os.environ.get("BLOG_BUILD") != "old":
+
+    @task
+    @with_author
+    def sign(author, language="en"):
+        note(f"signed in {language}")
+        return author + 1 if language == "broken" else f"{author} in {language}"
+
+    @task
+    def review(title):
+        return title
+
+else:
+
+    @task
+    @with_author
+    def sign(author):
+        return author
+
+    @task
+    @with_author
+    def review(title, author):
+        return f"{title} by {author}"
