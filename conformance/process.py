@@ -60,6 +60,7 @@ class InterpreterProcess:
             stderr=errors,
             cwd=Path(__file__).parent.parent if command == PYTHON else None,
         )
+        self.pid = self._process.pid
         try:
             (error,) = self.ask([{"call": "open", "dir": str(place), **fields}])
             if error is not None:

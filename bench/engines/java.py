@@ -30,7 +30,7 @@ def command(driver: str, cache: Path) -> list[str]:
     return ["java", "-cp", f"{output}{os.pathsep}{output}/*", f"bench.{driver.title()}Program"]
 
 
-def compile_program(driver: str, cache: Path) -> None:
+def compile_program(driver: str, cache: Path, *more: Path) -> None:
     """Put a program's jars and classes into the cache. Fusee's SDK is compiled from its source."""
     output = cache / "java" / driver
     shutil.rmtree(output, ignore_errors=True)
@@ -43,6 +43,7 @@ def compile_program(driver: str, cache: Path) -> None:
     run_build(
         project, "javac", "-proc:none", "-cp", f"{output}/*",
         "-sourcepath", os.pathsep.join(map(str, SOURCES)), "-d", str(output), str(program),
+        *map(str, more),
     )  # fmt: skip
 
 

@@ -162,6 +162,12 @@ class Application:
         events = [event async for event in self._run(request).read("out")]
         return [event.value for event in events if isinstance(event, fusee.StreamItem)]
 
+    async def _describe(self, request: Json) -> None:
+        await self._run(request).describe()
+
+    async def _list(self, request: Json) -> list[str]:
+        return [run.id async for run in self._engine.runs(request["query"], limit=None)]
+
     async def _held(self, request: Json) -> Any:
         with suppress(fusee.FuseeError):
             await self._run(request).query("state")  # It loads a parked run.

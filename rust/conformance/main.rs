@@ -120,6 +120,8 @@ async fn call(engine: &Engine, it: &Fields) -> Answer {
         }
         ("result", _) => return run.result().await,
         ("read", _) => return read(run).await,
+        ("describe", _) => drop(run.describe().await?),
+        ("list", _) => return list(engine, &it.text("query")).await,
         ("held", _) => return held(run).await,
         other => panic!("there is no request {other:?}"),
     }
@@ -162,6 +164,14 @@ async fn read(run: Run<Value>) -> Answer {
         items.extend(entry.item);
     }
     Ok(json(items))
+}
+
+async fn list(engine: &Engine, query: &str) -> Answer {
+    let (mut runs, mut ids) = (engine.list(query), Vec::new());
+    while let Some(run) = runs.next().await? {
+        ids.push(run.id);
+    }
+    Ok(json(ids))
 }
 
 async fn held(run: Run<Value>) -> Answer {

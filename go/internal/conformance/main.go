@@ -169,6 +169,18 @@ func callRun(ctx context.Context, run *fusee.Run[value], it fields) (any, error)
 			}
 		}
 		return items, nil
+	case "describe":
+		_, err := run.Describe(ctx)
+		return nil, err
+	case "list":
+		ids := []string{}
+		for found, err := range engine.List(ctx, it.text("query")) {
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, found.ID)
+		}
+		return ids, nil
 	case "held":
 		return held(ctx, run), nil
 	}

@@ -76,6 +76,12 @@ async function read({ id }: Fields): Promise<unknown> {
   return items;
 }
 
+async function list(it: Fields): Promise<string[]> {
+  const ids: string[] = [];
+  for await (const run of engine.list(it.query)) ids.push(run.id);
+  return ids;
+}
+
 async function held({ id }: Fields): Promise<unknown> {
   await answer({ call: "query", id, name: "state" }); // It loads a parked run.
   for (; ; await sleep(10)) {
@@ -107,6 +113,7 @@ const calls: Record<string, (request: Fields) => unknown> = {
   open,
   start,
   read,
+  list,
   held,
   schedule,
   work,
@@ -124,6 +131,7 @@ const calls: Record<string, (request: Fields) => unknown> = {
   heartbeat: ({ token, details }) => engine.heartbeat(token, details),
   control: async ({ id, action, reason }) => void (await engine.get(id)[action as Action](reason)),
   reset: async ({ id, to }) => void (await engine.get(id).reset({ to, repeatEffects: true })),
+  describe: async ({ id }) => void (await engine.get(id).describe()),
   result: ({ id }) => engine.get(id).result(),
 };
 

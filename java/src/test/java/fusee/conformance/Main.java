@@ -87,6 +87,7 @@ public final class Main {
                         .filter(entry -> !entry.isRestart())
                         .map(RunStream.Entry::value)
                         .toList();
+            case "list" -> engine.list(it.text("query")).map(run -> run.id()).toList();
             case "held" -> held(run(it));
             case "schedule trigger" -> engine.schedules().trigger(name).orElse(null);
             case "schedule backfill" ->
@@ -105,6 +106,7 @@ public final class Main {
         String reason = it.text("reason");
         switch (call) {
             case "open" -> open(it);
+            case "describe" -> run(it).describe();
             case "finish" -> Steps.finish(it.text("key"));
             case "work" -> {
                 var builder = withErrors(StepWorker.builder(it.text("url"))).slots(4);
