@@ -1,8 +1,9 @@
 """Send the results that a run is about to get together with its present turn.
 
-Those are the next outcomes of a replay, or those of parallel steps that have already ended. The
-program stops after any turn whose commands could make something else come first, so the engine
-almost always confirms what the program has taken. Otherwise the run is replayed without batches.
+Those are the next outcomes of a replay, or those of parallel steps and sleeps that have already
+ended. The program stops after any turn whose commands could make something else come first, so the
+engine almost always confirms what the program has taken. Otherwise the run is replayed without
+batches.
 """
 
 from collections.abc import Iterator, Mapping
@@ -78,11 +79,14 @@ def next_results(
 
 
 def _arrived(activation: Activation, ids: Mapping[int, int]) -> _Upcoming:
+    # A sleep gets its rank among the run's signals only when it is delivered.
+    signals = activation.run_state.signals
+    kinds = (OpKind.STEP,) if signals is not None and signals.count else BATCHED_KINDS
     for item in activation.run_state.inbox:
         if type(item) is not OpResult or item.position not in ids:
             return
         op = activation.pending.get(item.position)
-        if op is None or op.kind is not OpKind.STEP or op.cancel_requested:
+        if op is None or op.kind not in kinds or op.cancel_requested:
             return
         yield ids[item.position], item, 0
 

@@ -175,6 +175,25 @@ def test_the_results_of_parallel_steps_share_round_trips(program):
     assert len(turns(program, "result")) < STEPS / 4
 
 
+def test_sleeps_that_end_together_share_round_trips(program):
+    async def code(ctx):
+        return len([await op for op in [ctx.op("sleep", duration=60) for _ in range(STEPS)]])
+
+    assert program.result(start(program, code)) == STEPS
+    assert len(turns(program, "begin")) == 1
+    assert len(turns(program, "result")) < STEPS / 4
+
+
+def test_sleeps_after_a_signal_keep_their_rank_without_a_replay(program):
+    async def code(ctx):
+        await ctx.op("send", name="self", workflow_id=ctx.begin["id"], value=1)
+        return len([await op for op in [ctx.op("sleep", duration=60) for _ in range(STEPS)]])
+
+    assert program.result(start(program, code)) == STEPS
+    assert len(turns(program, "begin")) == 1
+    assert [one["event"].get("signals") for one in turns(program, "result")][1:] == [1] * STEPS
+
+
 def test_a_result_of_a_batch_does_not_reach_a_cancelled_step(program):
     echo = Together(program, 4)
 
