@@ -8,7 +8,7 @@ import sys
 INTERRUPTED = 130
 TERMINATED = 143
 """What a shell reports for a process that SIGTERM has ended."""
-CLIENT_COMMANDS = ("cluster", "limit", "runs", "schedule")
+CLIENT_COMMANDS = ("calls", "cluster", "completion", "fleet", "limit", "queue", "runs", "schedule")
 """Commands that run no application code, and mostly end within a moment."""
 _ALLOCATIONS_PER_COLLECTION = 200_000
 
