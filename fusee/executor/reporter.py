@@ -67,6 +67,13 @@ class Reporter:
             self._on_bug(error)
             raise
 
+    def returned_unread(self, attempt: Attempt, payload: bytes) -> None:
+        """Report a result that only another build can read. The run waits for that one (RP-25)."""
+        task = attempt.task
+        with self.stopping_on_error():
+            result = OpResult(task.position, _VALUE, payload, attempt=task.attempt)
+            finish_attempt(self._core, task, result)
+
     def fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
         """Report the error of an attempt. With `is_final`, its step is not retried."""
         if attempt.items is not None:

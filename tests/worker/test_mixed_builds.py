@@ -286,7 +286,7 @@ class State(Enum):
 
 
 @with_manual_time
-async def test_a_result_that_only_the_other_build_reads_is_computed_again_for_it(tmp_path):
+async def test_a_result_that_only_the_other_build_reads_is_kept_for_it(tmp_path):
     calls = []
 
     @pooled
@@ -317,4 +317,4 @@ async def test_a_result_that_only_the_other_build_reads_is_computed_again_for_it
         await site.workers(1, job_of(new))
 
         assert await in_time(run.result()) == "cut"
-        assert calls == ["a/1/1", "a/1/1"]
+        assert calls == ["a/1/1"]

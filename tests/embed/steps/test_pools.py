@@ -29,7 +29,7 @@ def embed(text: str, size: int = 2) -> list[float]:
     raise AssertionError("only a step worker calls this")
 
 
-render = fusee.remote_step[Invoice, Invoice]("render", pool="gpu")
+render = fusee.remote_step[Invoice, Invoice]("render", pool="gpu", retry=Retry(3, initial=0.001))
 ONE = Limit("one", 1)
 
 
@@ -129,6 +129,7 @@ async def test_a_step_worker_gets_the_key_and_the_arguments_and_its_value_is_the
             "attempt": 1,
             "arguments": {"text": "tea"},
             "timeout": 30,
+            "may_hold": True,
             "workflow": (await run.describe()).workflow,
         }
         assert (status, await run.result()) == ("recorded", [1.5])
@@ -230,7 +231,7 @@ async def test_a_bigint_from_typescript_is_read_as_an_int():
 @with_manual_time
 async def test_a_wrong_result_is_not_retried():
     async with opened(strict=False) as engine:
-        run, worker = await started(engine, attempts=3), ScriptedWorker(engine)
+        run, worker = await engine.start(rendering, "a"), ScriptedWorker(engine)
 
         await worker.finish((await worker.take())[0], value="text")
 
