@@ -29,6 +29,7 @@ from fusee.base.logging import logger
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.io.host.environment import ThreadPeriodicCheck
 from fusee.runtime.loop_sampler import is_debugged
+from fusee.step_worker.renewer import supervisor_fds
 lazy from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")
@@ -96,6 +97,7 @@ def send_signs_of_life(fd: int) -> None:
     if signal.getsignal(signal.SIGALRM) is signal.SIG_DFL:
         # This handler needs no GIL. It prints the stacks, and the signal then ends the process.
         faulthandler.register(signal.SIGALRM, chain=True)
+    supervisor_fds.append(fd)  # A pooled step that keeps the GIL is no hang (RP-31).
     ThreadPeriodicCheck(send, SIGN_S, "fusee-signs-of-life")
 
 

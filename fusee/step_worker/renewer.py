@@ -25,6 +25,8 @@ from fusee.step_worker.renewer_process import CELL_BYTES, SIGNS_PER_LEASE, Order
 LOGGER = logger("fusee.work")
 STARTS_MAX = 10
 """A step worker goes on without a renewer once so many have failed to start or have died."""
+supervisor_fds: list[int] = []
+"""The socket on which a supervisor expects this process's signs of life, if there is one."""
 _EMPTY = bytes(CELL_BYTES)
 _IN_MEMORY = "/dev/shm"
 _PROGRAM = (
@@ -106,7 +108,7 @@ class Renewer:
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
-            pass_fds=[self._table_fd],
+            pass_fds=[self._table_fd, *supervisor_fds],
             start_new_session=True,
         )
         self._resources.enter_context(process)
@@ -115,7 +117,8 @@ class Renewer:
         signs_fd = process.stdin.fileno()
         fork.keep_from_children(signs_fd)
         self._resources.callback(fork.forget, signs_fd)
-        order = Order(os.getpid(), self._worker, lease_s, pickle.dumps(self._routes))
+        routes = pickle.dumps(self._routes)
+        order = Order(os.getpid(), self._worker, lease_s, routes, supervisor_fds)
         process.stdin.write(order.encoded())
         os.set_blocking(signs_fd, False)
         self._lease_s, send = lease_s, partial(self._send_sign, signs_fd)

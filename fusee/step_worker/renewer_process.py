@@ -14,6 +14,7 @@ import signal
 import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 lazy import asyncio
 lazy import logging
@@ -42,6 +43,7 @@ class Order(NamedTuple):
     lease_s: float
     routes: bytes
     """The pickled list of `Route`s."""
+    supervisor_fds: list[int]
 
     def encoded(self) -> bytes:
         """Return the first bytes of the renewer's input."""
@@ -86,6 +88,9 @@ def serve(table_fd: int) -> None:
             if stall.is_deadlock(now_s, cpu_s):
                 continue
             due_s = now_s + order.lease_s / RENEWALS_PER_LEASE
+            for fd in order.supervisor_fds:
+                with suppress(OSError):
+                    os.write(fd, b".")
             if (error := _renew(order, tokens)) is not None and not has_complained:
                 has_complained = True
                 text = f"fusee: process {order.pid} keeps the GIL, and a renewal of its leases"

@@ -116,6 +116,15 @@ def in_group(stack, folder, lease_s):
     return engine, serving
 
 
+def under_supervisor(stack, folder, lease_s):
+    """Return a client, and `fusee run --workers`, which kills a worker that is silent for 7 s."""
+    settings = {"FUSEE_WORKER_EXIT_AFTER": "2s", "FUSEE_SERVER_LEASE": "2s"}
+    settings |= {"FUSEE_DIR": f"{folder}/data", "FUSEE_WEB_STEP_LEASE": f"{lease_s}s"}
+    words = "run", f"{MODULE}:plan", "--workers=1", "--pool=p"
+    child = stack.enter_context(process("fusee.cli", *words, **settings))
+    return stack.enter_context(Engine.open(f"fusee+unix://{folder}/data/server.sock")), child
+
+
 def result_of(folder, deploy, lease_s, *args, meanwhile=lambda child: None):
     """Return the outcome of a step that a child takes, and that this process would repeat."""
     with ExitStack() as stack:
@@ -132,6 +141,12 @@ def result_of(folder, deploy, lease_s, *args, meanwhile=lambda child: None):
 @pytest.mark.parametrize("deploy", [over_http, with_server, in_group])
 def test_a_step_that_keeps_the_lock_beyond_its_lease_runs_once(tmp_path, deploy):
     assert result_of(tmp_path, deploy, LEASE_S, LEASE_S + 3) == "first"
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_supervisor_spares_a_worker_whose_pooled_step_keeps_the_lock(tmp_path):
+    assert result_of(tmp_path, under_supervisor, LEASE_S, 11) == "first"
 
 
 @pytest.mark.real
