@@ -6,6 +6,7 @@ package values
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -364,6 +365,9 @@ func escapedAt(data []byte) rune {
 // HasOrdinaryNumbers reports whether JSON surely has no number beyond the range of a float64. The
 // engine can then read it, because [Encode] has checked its depth and its strings.
 func HasOrdinaryNumbers(data []byte) bool {
+	if !mayHaveHugeNumber(data) {
+		return true
+	}
 	digits, limit, inString := 0, digitsMax, false
 	for i := 0; i < len(data) && digits <= limit; i++ {
 		switch c := data[i]; {
@@ -381,4 +385,27 @@ func HasOrdinaryNumbers(data []byte) bool {
 		}
 	}
 	return digits <= limit
+}
+
+// mayHaveHugeNumber looks at eight bytes at a time for a digit before an e, and for a long row of
+// digits. It includes strings, and takes each byte from 0x30 to 0x3f for a digit.
+func mayHaveHugeNumber(data []byte) bool {
+	const ones = 0x0101010101010101
+	last, digits := len(data)-9, 0
+	for i := 0; last >= 0 && digits <= digitsMax/2; i += 8 {
+		part := data[min(i, last):][:9]
+		// In these two words, a byte is zero for a digit, and for one that precedes an e or an E.
+		digit := binary.LittleEndian.Uint64(part)&(0xf0*ones) ^ '0'*ones
+		pair := digit | ((binary.LittleEndian.Uint64(part[1:]) | 0x20*ones) ^ 'e'*ones)
+		if (pair-ones)&^pair&(0x80*ones) != 0 {
+			return true
+		}
+		if digits += 8; digit != 0 {
+			digits = 0
+		}
+		if i >= last {
+			return false
+		}
+	}
+	return true
 }

@@ -151,3 +151,16 @@ func TestOnlyOrdinaryNumbersSkipTheCheckOfTheHost(t *testing.T) {
 		}
 	}
 }
+
+func TestAHugeNumberIsFoundAtEveryOffset(t *testing.T) {
+	for _, number := range []string{"1e400", "9.5E+400", strings.Repeat("9", 101)} {
+		for before := range 24 {
+			for after := range 24 {
+				text := strings.Repeat(" ", before) + number + strings.Repeat(" ", after)
+				if values.HasOrdinaryNumbers([]byte(text)) {
+					t.Fatalf("%q counts as ordinary", text)
+				}
+			}
+		}
+	}
+}
