@@ -23,7 +23,7 @@ from fusee.engine.steps.permits import LimitUse
 from fusee.engine.steps.step_options import NO_OPTIONS, OnCancel, StepOptions
 from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
-from fusee.values.codec.payload import Codec
+from fusee.values.codec.payload import LOCAL_SIGNATURES, Codec
 from fusee.values.codec.plan import class_of
 from fusee.values.codec.signature import (
     BasicSignature,
@@ -39,6 +39,7 @@ Result = TypeVar("Result")
 LOGGER = logger("fusee")
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
+_LOCAL_SIGNATURES_MAX = 1024
 
 SPEC = "__fusee_spec__"
 TRANSACTIONAL = "__fusee_transactional__"
@@ -514,6 +515,8 @@ def _is_plain_object(fn: Any) -> bool:
 def _signature_of(fn: Callable[..., Any]) -> CallSignature:
     """Return a step's signature. Bound methods and callable objects share that of their class."""
     function: Any = None
+    if type(fn) is FunctionType and fn.__code__.co_flags & inspect.CO_NESTED:
+        return _local_signature(fn)
     if _is_plain_partial(fn):
         return _partial_signature(fn.func, len(fn.args))
     if isinstance(fn, MethodType):
@@ -529,6 +532,34 @@ def _signature_of(fn: Callable[..., Any]) -> CallSignature:
         cached = (key, step_signature(fn))
         setattr(function, _BOUND_SIGNATURE, cached)
     return cached[1]
+
+
+def _local_signature(fn: FunctionType) -> CallSignature:
+    """Return the signature of a local function or a lambda, which each call may define anew.
+
+    Functions with the same code share it, unless something else can change their parameters.
+    """
+    has_local_types = getattr(fn.__annotate__, "__closure__", None) or fn.__type_params__
+    if has_local_types or fn.__defaults__ or fn.__kwdefaults__ or vars(fn):
+        return step_signature(fn)
+    try:
+        annotations = dict(fn.__annotations__)  # A factory of functions may have set them.
+    except Exception:
+        return step_signature(fn)
+    key = fn.__code__, fn.__qualname__
+    known: tuple[object, dict[str, Any], CallSignature] | None = LOCAL_SIGNATURES.get(key)
+    if known is None or known[0] is not fn.__globals__ or not _are_same(known[1], annotations):
+        if len(LOCAL_SIGNATURES) >= _LOCAL_SIGNATURES_MAX:
+            LOCAL_SIGNATURES.clear()
+        known = LOCAL_SIGNATURES[key] = fn.__globals__, annotations, step_signature(fn)
+    return known[2]
+
+
+def _are_same(old: dict[str, Any], new: dict[str, Any]) -> bool:
+    """Compare annotations by their text too, because `A | B` equals `B | A`."""
+    return old == new and all(
+        old[name] is one or repr(old[name]) == repr(one) for name, one in new.items()
+    )
 
 
 def _is_plain_partial(fn: Any) -> TypeGuard[functools.partial[Any]]:

@@ -208,6 +208,8 @@ def _make_codec(annotation: Any, where: str, limit: int, is_result: bool) -> Cod
 
 
 _cached_codec = lru_cache(maxsize=4096)(_make_codec)
+LOCAL_SIGNATURES: dict[object, Any] = {}
+"""The signatures of local step functions. They hold codecs, so they are cleared with those."""
 
 
 def clear_codec_cache() -> None:
@@ -216,6 +218,7 @@ def clear_codec_cache() -> None:
     The simulator calls this because it imports the same modules again and again.
     """
     _cached_codec.cache_clear()
+    LOCAL_SIGNATURES.clear()
     schema.clear_plan_cache()
     varying_defaults.fields_of.cache_clear()
     field_names.cache_clear()
