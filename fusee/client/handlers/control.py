@@ -42,6 +42,7 @@ async def control_run(local: LocalDispatcher, request: requests.ControlRequest) 
         request.id_or_new(local.entropy),
         is_retry=request.is_retry and request.request_id is not None,
         by=request.by,
+        stops_at_reset=request.stops_at_reset,
     )
     await local.committed(ticket)
     if result.has_changed:

@@ -12,7 +12,7 @@ from fusee.engine.commands.repeats import difference_in
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import check_readable, next_signal, offer, signals_of
-from fusee.engine.runs.lookup import CommandRefusal, find_open, ticket_of
+from fusee.engine.runs.lookup import CommandRefusal, check_not_replaced, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.engine.turns.finishing import check_call
@@ -49,6 +49,7 @@ def signal(
     since: int = 0,
     actor: Actor | None = None,
     call_id: str = "",
+    stops_at_reset: bool = False,
 ) -> SignalAccepted:
     """Record a signal. Raises `CommandRefusal`, and then appends nothing.
 
@@ -85,6 +86,8 @@ def signal(
     past = compare_with_received(core, run, signal_id, name, payload)
     if past is not None:
         return SignalAccepted(run.last_ticket, past)
+    if stops_at_reset:
+        check_not_replaced(core, workflow_id, ordinal)
     signals = signals_of(core, run)
     if signals.stage:
         check_call(core, run, signals, name)

@@ -7,6 +7,9 @@ lazy from fusee.base.ids import Ticket
 lazy from fusee.engine.core import Core
 lazy from fusee.engine.runs.run_table import RunTable
 
+RESETS_SEARCHED_MAX = 100
+"""How many runs after a named one are searched for a reset or a retry, besides the newest."""
+
 
 class CommandRefusal(Exception):
     """A request was refused. The caller gets `error` once `ticket` is committed."""
@@ -44,6 +47,20 @@ def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
             ticket_of(core, run),
         )
     return run
+
+
+def check_not_replaced(core: Core, workflow_id: str, ordinal: int | None) -> None:
+    """Raise `CommandRefusal` if a reset or a retry follows a run in its chain (CT-18)."""
+    if ordinal is None or (newest := core.table.follow(workflow_id, ordinal)) is None:
+        return
+    later = range(ordinal + 1, newest.ordinal + 1)
+    for number in (*later[:RESETS_SEARCHED_MAX], *later[-1:]):
+        run = core.table.find(workflow_id, number)
+        if run is not None and run.reset is not None:
+            how = "retry" if run.reset.is_retry else "reset"
+            text = f"a {how} has replaced run {workflow_id}/{ordinal} with run {number}"
+            error = WorkflowFinished(f"{text}, which was left alone")
+            raise CommandRefusal(error, ticket_of(core, newest))
 
 
 def ticket_of(core: Core, run: RunState | FinishedRun) -> Ticket:

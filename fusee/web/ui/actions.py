@@ -162,7 +162,9 @@ async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) ->
     target, request_id = call.target, _request_id(form)
     if action.name == "signal":
         name, payload = forms.signal_in(form)
-        signal = requests.SignalRequest(info.id, info.ordinal, name, payload, request_id.hex())
+        signal = requests.SignalRequest(
+            info.id, info.ordinal, name, payload, request_id.hex(), stops_at_reset=True
+        )
         if await target.call(signal):
             raise ValueError("this form has already sent another value; open it again")
         return {"signal": signal.signal_id}
@@ -176,10 +178,10 @@ async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) ->
         await target.call(requests.DismissRequest(info.id, info.ordinal, action.name == "dismiss"))
         return {}
     if verb := _CONTROL_VERBS.get(action.name):
-        await target.call(
-            requests.ControlRequest(info.id, info.ordinal, verb, "", request_id, is_retry=True)
+        control = requests.ControlRequest(
+            info.id, info.ordinal, verb, "", request_id, is_retry=True, stops_at_reset=True
         )
-        return {}
+        return {"run": (await target.call(control)).ordinal}
     reset = _reset_request(call, action, info, form, is_dry_run=False)
     return {"id": reset.workflow_id, "run": (await target.call(reset)).ordinal}
 
