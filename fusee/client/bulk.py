@@ -7,7 +7,8 @@ repeated with the same ID after an interruption (BK-2).
 Before it acts on an open run, it checks that the run still matches, with the same value of `now` as
 for the list. The command checks runs just before their requests, and other callers check 500 at a
 time. A signal or a control call follows a run that continues as new, also during a long listing. It
-never acts on a later run of the ID that was started separately.
+never acts on a later run of the ID that was started separately, nor on the reset or the retry of a
+run that its query has selected.
 """
 
 import asyncio
@@ -119,8 +120,6 @@ class Selection(NamedTuple):
 
 def control(verb: requests.ControlVerb, reason: str, request_id: str) -> requests.ControlRequest:
     """Return the template of a cancel, a terminate, a pause or a resume."""
-    if verb in ("pause", "resume"):  # With a fixed ID, a pause after a resume would be dropped.
-        return requests.ControlRequest("", None, verb, reason)
     return requests.ControlRequest("", None, verb, reason, _id_of(verb, request_id), is_retry=True)
 
 
@@ -310,6 +309,8 @@ class BulkCall:
         refusal_of: Callable[[Exception], Refusal] = refusal_of,
     ) -> None:
         self._caller = caller
+        if selection.where is not None and isinstance(template, _FOLLOWS_CHAINS):
+            template = replace(template, stops_at_reset=True)
         self._template = attributed(template)
         self._selection = selection
         self._refusal_of = refusal_of

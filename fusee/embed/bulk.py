@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol, overload
 
+from msgspec.structs import replace
+
 from fusee.base.names import check_id, check_ordinal, check_reason
 from fusee.base.run_rules import call_at_level
 from fusee.client import bulk
@@ -102,7 +104,10 @@ class Bulk:
         return await self._call(bulk.delete())
 
     async def _control(self, verb: ControlVerb, reason: str) -> BulkResult:
-        return await self._call(bulk.control(verb, check_reason(reason), self.request_id))
+        template = bulk.control(verb, check_reason(reason), self.request_id)
+        if verb in ("pause", "resume"):  # With a fixed ID, a pause after a resume would be dropped.
+            template = replace(template, request_id=None, is_retry=False)
+        return await self._call(template)
 
     async def _call(self, template: Request[Any]) -> BulkResult:
         client, runs = self._client(), self._runs

@@ -9,9 +9,12 @@ from collections.abc import Hashable
 from contextlib import suppress
 from typing import Any
 
+import msgspec
+
 from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import Refusal, RefusalKind
 from fusee.api.requests import Caller, Request, ShowRequest, SignalRequest
+from fusee.base.checksum import hash128
 from fusee.base.errors import FuseeError, Overloaded
 from fusee.client import bulk
 from fusee.engine.reports.list_types import BulkResult, ListRequest
@@ -28,6 +31,10 @@ class BulkJob:
     def __init__(self, selection: bulk.Selection, kept_runs: int = 0) -> None:
         self.selection = selection
         """After the call's end, only the first `kept_runs` remain."""
+        self.digest = _digest_of(selection)
+        """It is the same in each process that selects the same runs."""
+        self.template: Request[Any] | None = None
+        """The request that each run gets, once the call has begun."""
         self._kept_runs = kept_runs
         self.result = BulkResult(len(selection.runs))
         """The outcomes so far."""
@@ -59,6 +66,7 @@ class BulkJob:
 
     def begin(self, caller: Caller, template: Request[Any]) -> None:
         """Begin the call, for the actor of the present context."""
+        self.template = template
         call = bulk.BulkCall(caller, template, self.selection, refusal_of=_refusal_of)
         self._task = asyncio.create_task(self._run(call, caller, template), name="fusee-bulk")
 
@@ -141,6 +149,10 @@ class BulkJobs:
             if oldest is None:
                 raise Overloaded("too many bulk calls are running; try again when one has ended")
             del jobs[oldest]
+
+
+def _digest_of(selection: bulk.Selection) -> str:
+    return hash128(msgspec.msgpack.encode(selection.runs)).hex()
 
 
 def _refusal_of(error: Exception) -> Refusal:

@@ -94,6 +94,28 @@ def test_a_page_that_needs_an_engine_does_not_call_a_trimmed_directory_damaged(
     assert "use a backup" not in page
 
 
+def test_a_form_reaches_a_group_through_another_process(start_fusee, tmp_path):
+    def act(engine, seed):
+        started = [start_ui(start_fusee, "--seed", seed, "--actions") for _ in range(2)]
+        (first, browser), (_, other) = started
+        shop.start_waiting(engine, "a")
+        pause, terminate = (browser.form("bulk", do=do) for do in ("pause", "terminate"))
+        first.kill()
+
+        assert outcomes_in(followed(other, pause(through=other))) == [1, 0, 0, 0]
+        engine.sync.get(shop.checkout, "a").terminate()
+        shop.start_waiting(engine, "b")
+        assert b"not those that you have confirmed" in terminate(through=other).data
+        assert engine.sync.count("status = 'running'") == 1
+
+    async def main():
+        async with replicas(tmp_path, *shop.WORKFLOWS) as group:
+            primary = await group.primary()
+            await asyncio.to_thread(act, group.engines[primary], group.addresses[primary])
+
+    asyncio.run(main())
+
+
 def test_it_shows_a_group_from_one_seed(start_fusee, tmp_path):
     def look(seed):
         _, browser = start_ui(start_fusee, "--seed", seed)

@@ -141,19 +141,8 @@ def test_a_bulk_signal_is_checked_first_and_its_repetition_reaches_no_run_twice(
     assert run.describe().unread_signals == {"coupon": 1}
 
 
-def test_a_form_of_another_process_is_executed_only_if_no_more_runs_match(served):
-    engine, browser = served
-    shop.start_waiting(engine, "a")
-    send = browser.form("bulk", do="terminate", query="run > 0")
-    shop.start_waiting(engine, "b")
-
-    refused = send(request="of another process")
-
-    assert "more runs match now" in problem_in(refused)
-    assert "Terminate 2 runs?" in refused.data.decode()
-    assert engine.sync.count("status = 'running'") == 2
-    assert outcomes_in(followed(browser, send(request="of a third", count="2"))) == [2, 0, 0, 0]
-    assert ">Repeat<" in browser.text("bulk-progress", do="terminate", request="unknown")
+def test_the_progress_of_an_unknown_call_offers_its_repetition(served):
+    assert ">Repeat<" in served[1].text("bulk-progress", do="terminate", request="unknown")
 
 
 @pytest.mark.parametrize(

@@ -44,9 +44,9 @@ class Browser(Client):
         path = html.unescape(re.search(r'method="post" action="\./(.*?)"', page)[1])
         hidden = dict(re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', page))
 
-        def send(cookie=own_cookie, origin=None, **fields):
+        def send(cookie=own_cookie, origin=None, through=self, **fields):
             headers = {"Cookie": cookie, **({"Origin": origin} if origin else {})}
-            return self.send("POST", path, urlencode(hidden | fields).encode(), **headers)
+            return through.send("POST", path, urlencode(hidden | fields).encode(), **headers)
 
         send.page = page
         return send

@@ -107,7 +107,10 @@ async def bulk_signal(call: ApiCall[BulkParameters, BulkSignalBody]) -> BulkResp
 
 
 async def _control(call: BulkApiCall, verb: ControlVerb) -> BulkResponse:
-    return await _run(call, bulk.control(verb, "", call.key))
+    # With the runs in the ID, a key that has paused some runs can later pause them among others.
+    runs = hash128(msgspec.msgpack.encode(_runs_of(call.body))).hex()
+    request_id = f"{call.key}\0{runs}" if verb in ("pause", "resume") else call.key
+    return await _run(call, bulk.control(verb, "", request_id))
 
 
 async def _run(call: ApiCall[BulkParameters, Any], template: Request[Any]) -> BulkResponse:
