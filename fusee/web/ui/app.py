@@ -41,6 +41,7 @@ from fusee.web.ui import (
 )
 from fusee.web.ui.outage import page_or_outage
 from fusee.web.ui.page import Page, PageCall
+from fusee.web.ui.resend import execute_or_keep
 from fusee.web.ui.status_problems import problem_lines, replica_problem_lines, with_problem_lines
 lazy from fusee.runtime.config import WebConfig
 lazy from fusee.web.access import AccessPolicy
@@ -98,7 +99,7 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
             csrf.check_token(request, form)
             call = call_of(request)
             with acting_as(call.identity.name, form.get("reason", "")):
-                outcome = await function(call, form)
+                outcome = await execute_or_keep(function(call, form), call, form, polls)
         except Exception as error:
             outcome = _error_page(request, error)
         if isinstance(outcome, str):

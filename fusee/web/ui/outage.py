@@ -36,19 +36,27 @@ async def page_or_outage(
     page_of: Callable[[PageCall], Awaitable[Page]], polls: asyncio.Semaphore, call: PageCall
 ) -> Page:
     """Return a page, or the reason why it would not come. `polls` bounds the polls of a group."""
-    page = asyncio.ensure_future(page_of(call))
+    page = await result_or_outage(page_of(call), call.target, polls)
+    if isinstance(page, Outage):
+        return Page("outage.html", {"outage": page}, HTTPStatus.SERVICE_UNAVAILABLE)
+    return page
+
+
+async def result_or_outage[T](
+    work: Awaitable[T], target: WebTarget, polls: asyncio.Semaphore
+) -> T | Outage:
+    """Return the result of some work, or cancel the work and return why it would not end."""
+    task = asyncio.ensure_future(work)
     try:
-        await asyncio.wait([page], timeout=WAIT_S)
-        outage = None if page.done() else await _watch(call.target, page, polls)
-        if outage is None:
-            return await page
-        return Page("outage.html", {"outage": outage}, HTTPStatus.SERVICE_UNAVAILABLE)
+        await asyncio.wait([task], timeout=WAIT_S)
+        outage = None if task.done() else await _watch(target, task, polls)
+        return await task if outage is None else outage
     finally:
-        page.cancel()
+        task.cancel()
 
 
 async def _watch(
-    target: WebTarget, page: asyncio.Future[Page], polls: asyncio.Semaphore
+    target: WebTarget, page: asyncio.Future[Any], polls: asyncio.Semaphore
 ) -> Outage | None:
     """Return an outage, or None as soon as any request has ended.
 
