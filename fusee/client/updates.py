@@ -5,6 +5,7 @@ update, and has the time limit of any other call. If the handler is still runnin
 waits for it without a limit, as a wait for a run's result does.
 """
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from msgspec.structs import replace
@@ -33,11 +34,18 @@ def with_message(request: StartRequest, message: StartMessage) -> StartRequest:
     return replace(request, message=message)
 
 
-async def send_update(client: Caller, request: UpdateRequest) -> UpdateReply:
-    """Send an update, and return the reply once the update has ended or was refused."""
+async def send_update(
+    client: Caller, request: UpdateRequest, before_wait: Callable[[], Awaitable[None]] | None = None
+) -> UpdateReply:
+    """Send an update, and return the reply once the update has ended or was refused.
+
+    `before_wait` runs before the wait for a handler that has not ended, and may raise.
+    """
     reply = await client.call(request)
     if reply.stage is not UpdateStage.ACCEPTED:
         return reply
+    if before_wait is not None:
+        await before_wait()
     ended = await client.call(
         UpdateResultRequest(request.workflow_id, reply.ordinal, reply.update_id)
     )

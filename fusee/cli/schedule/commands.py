@@ -5,12 +5,13 @@ import click
 from fusee.base.limits import SCHEDULE_TIMES_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import REASON, output_option, reason_option
-from fusee.cli.output import TABLE, timestamp, visible
+from fusee.cli.output import TABLE, print_note, timestamp, visible
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.create import create
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info, print_list, print_rows
 from fusee.cli.target.caller import Target, target_options
+from fusee.client.schedules import RunWaits
 lazy from fusee.sdk.schedules.state import Overlap
 
 
@@ -101,7 +102,12 @@ def resume(name: str, target: Target, output: str) -> None:
 @output_option
 def trigger(name: str, overlap: Overlap | None, target: Target, output: str) -> None:
     """Start an extra run now, even if the schedule is paused."""
-    run_id = call(target, lambda client: client.trigger(name, overlap))
+    try:
+        run_id = call(target, lambda client: client.trigger(name, overlap, awaits_worker=False))
+    except RunWaits as waits:
+        _report(output, "triggered (durable)", name=name, id="")
+        print_note(str(waits))
+        return
     if run_id is None:
         raise CommandFailed(
             ExitCode.REFUSED,

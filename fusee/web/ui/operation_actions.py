@@ -13,12 +13,14 @@ from fusee.api.requests import (
     ListQueuesRequest,
     QueueVerb,
 )
+from fusee.base.checksum import hash128
 from fusee.base.durations import instant
 from fusee.base.errors import ScheduleNotFound, UnknownLimit, UnknownQueue
 from fusee.base.limits import LIMIT_SIZE_MAX
-from fusee.client.schedules import ScheduleClient
+from fusee.client.schedules import RunWaits, ScheduleClient
 from fusee.sdk.limits import check_period
 from fusee.sdk.queues import checked_rule
+from fusee.sdk.schedules.calendar import US_PER_S
 from fusee.sdk.schedules.state import Overlap
 from fusee.search.instants import parse_instant
 from fusee.web.identity import Role
@@ -69,11 +71,13 @@ async def change_schedule(call: PageCall, form: Form) -> Page | str:
         elif action.name == "resume":
             await client.resume(name)
         elif action.name == "trigger":
-            started = int(await client.trigger(name, overlap) is not None)
+            started = int(await client.trigger(name, overlap, awaits_worker=False) is not None)
         else:
             period = _time_in(form, "from"), _time_in(form, "to")
             policy, repeat = overlap or "buffer_all", "repeat" in form
             started = (await client.backfill(name, *period, policy, repeat=repeat)).accepted
+    except RunWaits:
+        started = 1  # The schedule's page says why.
     except Exception as error:
         return _schedule_page(action, form, error)
     return link("schedule", name=name, done=action.name, started=started)
@@ -117,8 +121,9 @@ async def change_limit(call: PageCall, form: Form) -> Page | str:
     """Change a limit or remove its change. Return the URL of the list, or the refused form."""
     limit = await _limit(call)
     try:
-        request = ChangeLimitRequest(limit.name, None, forms.request_id(form))
-        if "restore" not in form:
+        verb = "restore" if "restore" in form else "set"
+        request = ChangeLimitRequest(limit.name, None, _request_id(form, verb))
+        if verb == "set":
             fields, per = replace(call, parameters=form), _period_in(form)
             size = fields.number("size", LIMIT_SIZE_MAX, lowest=0)
             if size is None:
@@ -126,10 +131,24 @@ async def change_limit(call: PageCall, form: Form) -> Page | str:
             per_us = 0 if per is None else check_period(per)
             burst = fields.number("burst", LIMIT_SIZE_MAX) or 0
             request = ChangeLimitRequest(limit.name, size, request.request_id, per_us, burst)
-        await call.target.call(request)
+        limit = next(iter(await call.target.call(request)), limit)
+        if verb == "set":
+            per_s = request.per_us / US_PER_S or None
+            _check_applied(limit, size=request.size, per_s=per_s, burst=request.burst or None)
     except Exception as error:
         return forms.form_page("limit.html", form, error, limit=limit)
     return link("limits", done="change")
+
+
+def _request_id(form: Form, verb: str) -> str:
+    """Return the ID of one of a form's changes. Each of its buttons takes effect once."""
+    return hash128(f"{verb} {forms.request_id(form)}".encode()).hex()
+
+
+def _check_applied(state: LimitInfo | QueueInfo, **wanted: float | None) -> None:
+    """Raise `ValueError` if the engine has dropped a change, because it knew the request ID."""
+    if any(value not in (None, getattr(state, name)) for name, value in wanted.items()):
+        raise ValueError("this form was sent before, so it has changed nothing; open it again")
 
 
 def _period_in(form: Form) -> float | str | None:
@@ -165,17 +184,31 @@ async def change_queue(call: PageCall, form: Form) -> Page | str:
             raise ValueError(
                 f"there is no such action; the actions are: {', '.join(get_args(QueueVerb))}"
             )
-        rule = checked_rule(queue.name)
-        if verb == "set":
-            fields = replace(call, parameters=form)
-            bounds = {name: fields.number(name, LIMIT_SIZE_MAX) for name in _BOUNDS}
-            rule = checked_rule(queue.name, per=_period_in(form), **bounds)
-        await call.target.call(
-            ChangeQueueRequest.checked(cast("QueueVerb", verb), rule, forms.request_id(form))
-        )
+        for request in _queue_changes(replace(call, parameters=form), queue, verb):
+            queue = next(iter(await call.target.call(request)), queue)
+            if request.verb == "set":
+                bounds = {name: getattr(request.bounds, name) or None for name in _BOUNDS}
+                _check_applied(queue, per_s=request.bounds.per_us / US_PER_S or None, **bounds)
+            elif request.verb != "reset":
+                _check_applied(queue, is_paused=request.verb == "pause")
     except Exception as error:
         return forms.form_page("queue.html", form, error, queue=queue)
     return link("queues", done="change")
+
+
+def _queue_changes(fields: PageCall, queue: QueueInfo, verb: str) -> list[ChangeQueueRequest]:
+    """Return the requests of a form, in an order that admits no run under the wrong bounds."""
+    form, plain = fields.parameters, checked_rule(queue.name)
+    changes = [] if verb == "set" else [(verb, plain)]
+    if verb != "reset":
+        bounds = {name: fields.number(name, LIMIT_SIZE_MAX) for name in _BOUNDS}
+        rule = checked_rule(queue.name, per=_period_in(form), **bounds)
+        if verb == "set" or rule != plain:
+            changes.insert(1 if verb == "pause" else 0, ("set", rule))
+    return [
+        ChangeQueueRequest.checked(cast("QueueVerb", one), rule, _request_id(form, one))
+        for one, rule in changes
+    ]
 
 
 async def _queue(call: PageCall) -> QueueInfo:

@@ -41,8 +41,10 @@ async def schedule_page(call: PageCall) -> Page:
         row = next((row for row in await client.rows() if row.name == name), None)
         if row is None:
             raise ScheduleNotFound(f"there is no schedule {name!r}") from None
-        return Page("schedule.html", {"row": row, "info": None, "problem": str(error)})
-    return Page("schedule.html", {"row": info, "info": info, "problem": None})
+        values = {"row": row, "info": None, "problem": str(error)}
+    else:
+        values = {"row": info, "info": info, "problem": None}
+    return Page("schedule.html", {**values, "waits": await client.why_runs_wait(name)})
 
 
 async def queues_page(call: PageCall) -> Page:

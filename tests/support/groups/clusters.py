@@ -162,10 +162,11 @@ async def replicas(
     *workflows: Any,
     health: dict[str, str] | None = None,
     backup: BackupConfig | None = None,
+    **settings: Any,
 ) -> AsyncIterator[Replicas]:
     group = Replicas(directories, workflows, found(directories), health, backup=backup)
     try:
-        await asyncio.gather(*(group.open(name) for name in NAMES))
+        await asyncio.gather(*(group.open(name, **settings) for name in NAMES))
         yield group
     finally:
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))

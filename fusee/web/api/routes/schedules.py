@@ -8,10 +8,12 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
+from fusee.api.requests import FROM_SDK
 from fusee.base.checksum import hash128
+from fusee.base.errors import OutcomeUnknown
 from fusee.base.limits import SCHEDULE_TIMES_MAX
 from fusee.base.names import check_name
-from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
+from fusee.client.schedules import NO_OPTIONS, RunWaits, ScheduleClient, with_options
 from fusee.sdk.schedules.calendar import At, Calendar, Cron, Every, Fold, Gap, rules_of
 from fusee.sdk.schedules.messages import BackfillResult, ScheduleInfo, ScheduleListRow
 from fusee.sdk.schedules.state import Overlap
@@ -193,7 +195,13 @@ async def resume_schedule(call: ApiCall[NoParameters, ReasonBody]) -> ChangeResp
 
 async def trigger_schedule(call: ApiCall[NoParameters, TriggerBody]) -> TriggerResponse:
     """Start an extra run now, even if the schedule is paused."""
-    return TriggerResponse(await _client(call, "trigger").trigger(call.name, call.body.overlap))
+    client, overlap = _client(call, "trigger"), call.body.overlap
+    try:
+        return TriggerResponse(
+            await client.trigger(call.name, overlap, awaits_worker=FROM_SDK.get())
+        )
+    except RunWaits as waits:
+        raise OutcomeUnknown(str(waits), call.key) from None
 
 
 async def backfill_schedule(call: ApiCall[NoParameters, BackfillBody]) -> BackfillResult:
