@@ -9,6 +9,7 @@ import socket
 import ssl
 import subprocess
 import tomllib
+from contextlib import contextmanager
 from urllib.parse import urlencode
 
 import pytest
@@ -46,28 +47,34 @@ def proxy(tmp_path_factory):
     (directory / "web-tokens").write_text(TOKEN)
     local = {"listen 8443": f"listen 127.0.0.1:{outer}", "8443": str(outer), "7118": str(inner)}
     local["/etc/fusee"] = str(directory)
-    buffers = "".join(f"{kind}_temp_path {kind};" for kind in KINDS_OF_BUFFER)
-    (directory / "nginx.conf").write_text(
-        "daemon off; master_process off; pid pid; events {}\n"
-        f"http {{ access_log access.log; {buffers}\n{block_of('nginx', local)} }}"
-    )
     settings = tomllib.loads(block_of("toml", local))
     settings["web"] = WebConfig(**settings["web"])
-    command = [NGINX, "-p", directory, "-c", "nginx.conf", "-e", "stderr"]
     tls = ssl.create_default_context(cafile=directory / "ca.pem")
     tls.check_hostname = False
     with (
         Engine.open(":memory:", workflows=[*WORKFLOWS, talk.talk], **settings),
-        subprocess.Popen(command) as nginx,
+        running_nginx(directory, block_of("nginx", local), outer),
     ):
+        client = Client(outer, "/fusee/api/v1", tls)
+        client.tls = tls
+        client.log = directory / "access.log"
+        client.pages = Client(outer, "/fusee", tls)
+        yield client
+
+
+@contextmanager
+def running_nginx(directory, server, port):
+    """Run nginx with one block `server`, which listens at `port`."""
+    buffers = "".join(f"{kind}_temp_path {kind};" for kind in KINDS_OF_BUFFER)
+    (directory / "nginx.conf").write_text(
+        "daemon off; master_process off; pid pid; events {}\n"
+        f"http {{ access_log access.log; {buffers}\n{server} }}"
+    )
+    with subprocess.Popen([NGINX, "-p", directory, "-c", "nginx.conf", "-e", "stderr"]) as nginx:
         try:
             # nginx ends if it refuses the configuration.
-            wait_until(lambda: is_listening(outer), every_s=0.02, process=nginx)
-            client = Client(outer, "/fusee/api/v1", tls)
-            client.tls = tls
-            client.log = directory / "access.log"
-            client.pages = Client(outer, "/fusee", tls)
-            yield client
+            wait_until(lambda: is_listening(port), every_s=0.02, process=nginx)
+            yield
         finally:
             nginx.kill()
 
