@@ -108,10 +108,15 @@ class SearchService:
         """Return each combination of shard, workflow and version among the open runs."""
         return await self._answer(lambda executor, held, now_us: executor.open_code())
 
-    async def workloads(self) -> tuple[list[tuple[str, int, int]], list[tuple[str, str, int]]]:
+    async def workloads(
+        self, unserved: list[str]
+    ) -> tuple[list[tuple[str, int, int]], list[tuple[str, str, int]]]:
         """Return `SearchExecutor.workloads` and `SearchExecutor.queue_slots`."""
         return await self._answer(
-            lambda executor, held, now_us: (executor.workloads(now_us), executor.queue_slots())
+            lambda executor, held, now_us: (
+                executor.workloads(now_us, unserved),
+                executor.queue_slots(),
+            )
         )
 
     async def last_expiry_us(self, closed_until_us: int) -> int:

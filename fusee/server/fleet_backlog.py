@@ -104,7 +104,10 @@ class FleetBacklog:
     async def count(self) -> None:
         """Bring the counts up to the committed log."""
         assert self._local.search is not None, "a server has a run store"
-        workloads, self._slots = await self._local.search.workloads()
+        known = {name for fleet in self._fleets for name, _ in fleet.known_code()}
+        home_of = self._fleets.home_of
+        unserved = [name for name in known.union(self._open) if not home_of(name).is_staffed]
+        workloads, self._slots = await self._local.search.workloads(unserved)
         self._open, self._ready = Counter(), Counter()
         for workflow, open_count, ready_count in workloads:
             if workflow:  # Hidden runs have none.

@@ -297,6 +297,28 @@ async def test_a_due_timer_is_the_backlog_of_a_fleet_that_is_scaled_to_zero(tmp_
         assert not (await client.get(mail, "r").describe()).held
 
 
+@KEYS
+@with_manual_time
+async def test_runs_that_only_wait_are_no_backlog_although_no_worker_has_parked_them(
+    tmp_path, keys
+):
+    async with deployed(tmp_path) as site:
+        await join(site, "billing", bill, keys=keys)
+        mailing = await join(site, "mail", mail, keys=keys, drain=0)
+        client = await site.join(keys=keys)
+        for how in ("sleep", "signal", "step"):
+            await client.start(mail, how, how)
+        await client.options(delay=30).start(mail, "delayed")
+        await in_time(until(lambda: len(calls) == 3))
+        await spin(100)
+        await in_time(mailing.close())
+
+        info = (await fleets_of(client))["mail"]
+        assert (info.open_runs, info.backlog) == (4, 1), "only the interrupted step"
+        await pass_time(31)
+        assert (await fleets_of(client))["mail"].backlog == 3
+
+
 @with_manual_time
 async def test_a_hung_fleet_delays_no_other(tmp_path):
     async with deployed(tmp_path) as site:

@@ -23,6 +23,7 @@ from fusee.base.durations import instant, instant_us
 from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.projection.fold import RunRow as StoredRow
+from fusee.engine.projection.idle import is_idle
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import NO_CODE, HoldReasons, ListRequest, RunCount, RunPage
@@ -30,6 +31,7 @@ from fusee.engine.reports.page_types import PERIODS, Overview, PeriodName, Statu
 from fusee.engine.runs.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
 from fusee.record.attributes import DISMISSED as DISMISSED_KEY
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
+from fusee.record.group import decode_records, join_journal, split_journal
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import (
@@ -50,7 +52,7 @@ from fusee.search.parser import parse
 from fusee.search.resolve import ATTEMPT, DISMISSED, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
-from fusee.store.rows import check_row, last_expiry_us, read_transaction
+from fusee.store.rows import check_row, journals_of, last_expiry_us, read_transaction
 from fusee.store.run_builds import read_builds
 from fusee.store.search.held import HeldNumbers, Window, held_table
 from fusee.store.search.hold_counts import count_holds
@@ -155,6 +157,12 @@ UNION ALL SELECT workflow, 0, count(*) FROM runs INDEXED BY runs_awake WHERE awa
 UNION ALL SELECT workflow, 0, count(*) FROM runs INDEXED BY runs_due
     WHERE due_us != 0 AND due_us <= ? AND awake != 1 GROUP BY workflow
 """
+_AWAKE_RUNS = """
+SELECT * FROM runs INDEXED BY runs_awake
+WHERE awake = 1 AND status = 0 AND workflow IN (SELECT value FROM json_each(?)) LIMIT ?
+"""
+EXAMINED_RUNS_MAX, EXAMINED_BYTES_MAX = 20_000, 16 * 2**20
+"""How much `workloads` reads to find idle runs. The other runs count as active."""
 _QUEUE_SLOTS = """
 SELECT queue, workflow, count(*) FROM queued_runs JOIN runs USING (number)
 WHERE queue IN (SELECT queue FROM queue_sizes WHERE waiting > 0) AND is_waiting = 0
@@ -319,10 +327,26 @@ class SearchExecutor:
             query = "SELECT DISTINCT shard, workflow, version FROM runs WHERE status = 0"
             return self._connection.execute(query).fetchall()
 
-    def workloads(self, now_us: int) -> list[tuple[str, int, int]]:
-        """Return workflows, each with some of its open runs and some of its active or due ones."""
+    def workloads(self, now_us: int, unserved: Sequence[str]) -> list[tuple[str, int, int]]:
+        """Return workflows, each with a term of its open runs and one of its active or due ones.
+
+        No worker parks the idle runs of the workflows in `unserved`, so they are subtracted.
+        """
         with self._read_transaction():
-            return self._connection.execute(_WORKLOADS, (now_us,)).fetchall()
+            found = self._connection.execute(_WORKLOADS, (now_us,)).fetchall()
+            idle = Counter(self._idle_runs(unserved, now_us) if unserved else ())
+        return found + [(workflow, 0, -count) for workflow, count in idle.items()]
+
+    def _idle_runs(self, workflows: Sequence[str], now_us: int) -> Iterator[str]:
+        """Yield the workflow of each run that is idle and not parked."""
+        names, left_bytes = msgspec.json.encode(workflows).decode(), EXAMINED_BYTES_MAX
+        for row, journal in journals_of(self._connection, _AWAKE_RUNS, (names, EXAMINED_RUNS_MAX)):
+            if (left_bytes := left_bytes - len(journal)) < 0:
+                return
+            turns = split_journal(join_journal(row.turns, journal))
+            with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # A worker reports damage.
+                if is_idle((one for turn in turns for one in decode_records(turn)), now_us):
+                    yield row.workflow
 
     def queue_slots(self) -> list[tuple[str, str, int]]:
         """Return how many slots each workflow holds in each queue in which runs wait."""
