@@ -6,14 +6,14 @@ it, so a warning is never early, and is late by at most one interval.
 Other code can block the loop too, most often an `async def` step that calls a blocking library. So
 when no turn is running, it counts for how long the loop has not answered.
 
-A pause in a debugger does not count as blocking (T-12).
+A pause in a debugger does not count as blocking (T-12), and neither do Fusee's own imports (T-11).
 """
 
 from fusee.base.logging import logger
 from fusee.io.host.frames import frame_of
 from fusee.runtime.loop_sampler import LoopSampler, LoopWatch
 from fusee.runtime.service import Service
-from fusee.sdk.source import callback_site, innermost_site, turn_stack
+from fusee.sdk.source import callback_site, innermost_site, is_in_own_import, turn_stack
 lazy from fusee.base.clock import Clock
 lazy from fusee.engine.runs.run_state import RunState
 lazy from fusee.engine.turns.turn_monitor import TurnMonitor
@@ -52,6 +52,11 @@ class Watchdog(Service):
         seen = watch.sample(self._monotonic_ns())
         if self._sampler.is_debugged:
             watch.restart_timing(self._monotonic_ns())
+            return
+        is_silent = seen is not None or self._loop_watch.silent_samples
+        if is_silent and is_in_own_import(frame_of(self._sampler.owner)):
+            watch.restart_timing(self._monotonic_ns())
+            self._loop_watch.silent_samples = 0
             return
         if seen is None:
             self._check_loop()

@@ -152,6 +152,15 @@ def callback_site(frame: FrameType | None) -> tuple[str, str]:
     return _text(innermost, innermost.f_lineno), _format_stack(frames[: users[-1] + 1])
 
 
+def is_in_own_import(frame: FrameType | None) -> bool:
+    """Return whether Fusee is importing a module, and no code of the application runs in it."""
+    while frame is not None and not is_application_file(frame.f_code.co_filename):
+        is_import, frame = frame.f_code.co_filename.startswith("<frozen importlib"), frame.f_back
+        if is_import and frame is not None and frame.f_code.co_filename.startswith(_OURS):
+            return True
+    return False
+
+
 def _is_loop_function(code: CodeType) -> bool:
     return code.co_filename.startswith(_ASYNCIO) and code.co_name in _LOOP_FUNCTIONS
 

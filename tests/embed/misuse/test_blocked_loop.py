@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import fusee
 from fusee import Context, Engine, RunHeld, Signal, workflow
 from fusee.io.host.environment import Environment
 from fusee.runtime.watchdog import SAMPLES
@@ -293,3 +294,32 @@ async def test_a_pause_at_a_breakpoint_is_no_blocking_but_slow_code_after_it_is(
         await run.result()
 
         assert len(warnings_in(caplog)) == 1
+
+
+@in_loop
+async def test_an_import_by_fusee_is_not_reported_but_one_by_the_application_is(
+    tmp_path, monkeypatch, caplog
+) -> None:
+    library = tmp_path / "site-packages"
+    library.mkdir()
+    for name in ("slow_for_fusee", "slow_for_the_application"):
+        (library / f"{name}.py").write_text(SLOW_MODULE)
+    monkeypatch.syspath_prepend(library)
+    own_import = compile("import slow_for_fusee", fusee.__file__, "exec")
+
+    async with opened(fetches, blocked_after=2, environment=onlooker.environment):
+        exec(own_import, {})
+        assert "event loop has been blocked" not in caplog.text
+        __import__("slow_for_the_application")
+        assert "event loop has been blocked" in caplog.text
+
+
+SLOW_MODULE = f"""
+from concurrent.futures import ThreadPoolExecutor
+from {__name__} import onlooker
+
+for _ in range({SAMPLES + 2}):
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(onlooker.look).result()
+    onlooker.clock.now_us += 1_000_000
+"""
