@@ -12,6 +12,7 @@ import fusee
 from fusee.base.addresses import SERVER_PORT, join_address, split_address
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
+from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.logging import logger
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.server import exporting_spans, raise_file_limit
@@ -52,6 +53,8 @@ def run_workers(
         shared["FUSEE_DIR"] = server.url if config.cluster is None else group_url(config)
         shared |= _tls_variables(config)
     prefix = config.worker.name or socket.gethostname()
+    if config.fleet not in (None, DEFAULT_FLEET):  # Several fleets may share a host.
+        prefix += f"/{config.fleet}"
     environments = [
         shared | {"FUSEE_WORKER_NAME": f"{prefix}/{number}", "FUSEE_HEALTH": health}
         for number, health in enumerate(_health_addresses(first_health, count), 1)

@@ -121,6 +121,12 @@ def test_the_programs_that_a_worker_starts_cannot_read_its_supervisors_requests(
 
 
 @pytest.mark.real
+def test_the_name_of_a_worker_has_its_fleet(tmp_path):
+    with supervised(tmp_path / "data", 1, FUSEE_FLEET="mail"):
+        assert list(balanced(tmp_path / "data", 1)) == ["w/mail/1"]
+
+
+@pytest.mark.real
 def test_an_application_that_cannot_be_imported_is_reported_once(tmp_path):
     variables = {"FUSEE_DIR": str(tmp_path / "data"), "BROKEN_IF_EXISTS": str(tmp_path)}
 
