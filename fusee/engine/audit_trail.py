@@ -104,7 +104,9 @@ def find_entries(
     for page in pages:
         for entry in page.entries:
             if entry.subject in found:  # Of a repeated request, the first attempt counts.
-                found[entry.subject].setdefault(entry.request, entry)
+                first = found[entry.subject].setdefault(entry.request, entry)
+                if entry.detail and not first.detail:  # A trigger's run is known only later.
+                    found[entry.subject][entry.request] = replace(first, detail=entry.detail)
     return {subject: _shown([*entries.values()]) for subject, entries in found.items()}
 
 

@@ -185,7 +185,7 @@ def test_a_schedule_is_paused_triggered_backfilled_and_resumed(served, caplog):
     assert "accepted 3 runs." in followed(browser, form("backfill")(**period))
     page = followed(browser, form("resume")(reason="fixed"))
     assert "The resume is recorded" in page
-    assert (page.count("<td>trigger </td>"), page.count(">INC-2</td>")) == (1, 1)
+    assert (page.count("@manual-1</td>"), page.count(">INC-2</td>")) == (1, 1)
 
     wait_until(lambda: engine.sync.count("schedule = 'n'") == 4)
     assert "accepted 3 runs." in followed(browser, form("backfill")(**period, repeat="1"))

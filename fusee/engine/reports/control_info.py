@@ -1,6 +1,7 @@
 """Describe the control state of a run: its memo, its status text and the requests to it."""
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -9,10 +10,12 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.record.kinds import Action, AnyRecord, Controlled, Reset, Resumed, SignalReceived
 lazy from fusee.journal.history import History
+lazy from fusee.values.codec.exact import plain_payload
 
 EVENTS_MAX = 20
 """How many of the newest control events a description lists."""
 _EVENT_KINDS = frozenset((Controlled, Reset, Resumed, SignalReceived))
+_SCHEDULE_MEMO_KEYS = frozenset(("schedule", "scheduled_at", "last_result"))
 
 
 class ControlEvent(msgspec.Struct, frozen=True):
@@ -30,7 +33,8 @@ class ControlEvent(msgspec.Struct, frozen=True):
         name: The name of a signal, or "".
         detail: The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted"
             for a retry with `accept_inputs`; "start=new" or "start=repeat" for one with `start`;
-            "CODE accepted" for one that lets the run go on past a diagnostic; or "".
+            "CODE accepted" for one that lets the run go on past a diagnostic; a backfill's
+            period and count; a trigger's run; or "".
     """
 
     action: str
@@ -88,6 +92,12 @@ def control_fields(history: History, turns: Iterable[Sequence[AnyRecord]]) -> di
 def _decode_memo(memo: bytes) -> dict[str, Any]:
     """Return a memo, or an empty one if its bytes are not a JSON object."""
     try:
-        return msgspec.json.decode(memo, type=dict[str, Any])
+        fields = msgspec.json.decode(memo, type=dict[str, Any])
     except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return {}
+    if fields.keys() >= _SCHEDULE_MEMO_KEYS:
+        # A schedule stores the last result as base64. Its JSON text is what a reader wants.
+        with suppress(msgspec.ValidationError, UnicodeDecodeError):
+            payload = msgspec.convert(fields["last_result"], bytes)
+            fields["last_result"] = plain_payload(payload).decode() or "null"
+    return fields
