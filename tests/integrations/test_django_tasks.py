@@ -16,6 +16,7 @@ from fusee import Context, Engine, workflow
 from tests.integrations.apps import plain_engine
 from tests.integrations.django_site import BACKEND, Site
 from tests.support.waiting import wait_until
+from tests.web.test_overview import command_ui
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -222,6 +223,11 @@ def test_a_decorated_task_waits_only_for_a_build_that_it_needs(site):
     wait_until(lambda: "handed it back" in shown() or site.result(newer)["errors"], every_s=0.2)
     assert site.result(newer)["status"] == "READY"
     assert "unexpected keyword argument 'language'" in shown()
+    with command_ui(site.directory / ".fusee") as browser:
+        cause = "It needs another process, because a step worker has handed it back"
+        wait_until(lambda: cause in browser.text("run", id=newer), every_s=0.1)
+    status = site.run("fusee.cli", "cluster", "status", check=False).stdout
+    assert "its processes lack the code of default, or cannot read the input" in status
     assert site.notes().count(f"{newer} RUNNING") == 1
 
     site.kill(old)

@@ -112,6 +112,7 @@ async def with_engine_status(
         replicas=tuple(replace(one, store=stores.get(one.slot)) for one in view.replicas),
         runs=runs,
         workers=workers,
+        pools={} if info is None else info.pools,
         state=view.state if keeps_state else state_of(reasons, workers),
         reasons=(*view.reasons, *reasons),
     )

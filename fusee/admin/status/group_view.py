@@ -9,6 +9,7 @@ import msgspec
 
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.measurements import PoolUsage
 from fusee.base.store_usage import StoreUsage
 from fusee.base.worker_report import WorkerReport
 from fusee.wire.admin_messages import ReplicaCondition, StatusReply
@@ -383,6 +384,8 @@ class GroupView(msgspec.Struct, frozen=True):
     """None unless the primary was asked for them and has answered."""
     workers: WorkerReport | None = None
     """None unless the primary was asked for them and is a server."""
+    pools: dict[str, PoolUsage] = {}
+    """Empty unless the primary was asked for them."""
 
     @property
     def is_initialised(self) -> bool:

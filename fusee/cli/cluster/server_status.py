@@ -14,6 +14,7 @@ import click
 from fusee.admin.messages import AskCount, AskInfo, AskRuns, OwnerInfo, Refusal
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.admin.status.engine_status import EngineStatus, count_of, page_of, standalone_status
+from fusee.cli.cluster.pool_output import pools_document, print_pools
 from fusee.cli.cluster.status_output import (
     CLEAR,
     EXITS,
@@ -143,6 +144,7 @@ def _show(
             "reasons": reasons_document(reasons, {}),
             "runs": runs_document(runs),
             "server": workers_document(report),
+            "pools": pools_document(info.pools),
         }
         document["standalone"] |= store_document(info.store)
         if info.build is not None:
@@ -171,6 +173,7 @@ def _show(
         print_builds([("", info.build)] if report is None else worker_builds(report))
         if report is not None:
             print_workers(report, is_wide=is_wide)
+        print_pools(info.pools)
         if reasons:
             click.echo("\n" + "\n".join(remedy_lines(reasons)))
         if notes := deploy_notes([("the engine", info.deploy_check), *checked_workers(report)]):

@@ -30,6 +30,7 @@ from fusee.admin.status.replies import NoReply, PollResult
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.limits import MEMBERS_MAX
 from fusee.cli.backup.output import size_of
+from fusee.cli.cluster.pool_output import pools_document, print_pools
 from fusee.cli.cluster.worker_output import (
     checked_workers,
     print_workers,
@@ -100,6 +101,7 @@ def print_group(view: GroupView, *, is_wide: bool) -> None:
     print_replicas(view.replicas, is_wide=is_wide)
     if view.workers is not None:
         print_workers(view.workers, is_wide=is_wide)
+    print_pools(view.pools)
     advice = advice_on(view)
     if advice:
         click.echo()
@@ -439,6 +441,7 @@ def document_of(view: GroupView) -> dict[str, Any]:
         "commit_op": view.commit_op,
         "runs": runs_document(view.runs),
         "server": workers_document(view.workers),
+        "pools": pools_document(view.pools),
         "observed": {"at": time_of(view.seen_at_us), "through": slots.get(view.seen_through)},
         "replicas": [_replica_document(replica) for replica in view.replicas],
         "strays": [

@@ -21,6 +21,7 @@ from fusee.base.durations import instant
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.client.actor import acting_as
+from fusee.engine.reports.control_info import EVENTS_MAX
 from fusee.values.failure.recorded import text_of
 from fusee.values.failure.report import plain_error
 from fusee.web.errors import INTERNAL_ERROR, status_of
@@ -157,6 +158,7 @@ def _templates() -> jinja2.Environment:
         "link": formats.link,
         "equals": formats.equals,
         "timedelta": timedelta,
+        "events_max": EVENTS_MAX,
         "version": __version__,
         "static_hash": hash128(b"".join(map(_static_bytes, STATIC_TYPES))).hex()[:8],
     }

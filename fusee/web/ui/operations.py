@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from fusee.admin.status.fleets import notes_on
 from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.pools import cause_of
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.view_history import changes_of
 from fusee.api.requests import ListLimitsRequest, ListQueuesRequest
@@ -19,7 +20,7 @@ lazy from fusee.admin.status.group_view import ReplicaView
 lazy from fusee.engine.reports.list_types import QueueInfo
 lazy from fusee.io.net.tls import Tls
 
-_TEXTS = {"remedy_of": remedy_of, "notes_on": notes_on}
+_TEXTS = {"remedy_of": remedy_of, "notes_on": notes_on, "cause_of": cause_of}
 """The functions that the cluster's page calls."""
 
 

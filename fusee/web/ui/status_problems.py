@@ -6,7 +6,13 @@ from typing import NamedTuple
 
 from msgspec.structs import astuple
 
-from fusee.admin.status.engine_status import EngineStatus, standalone_status, with_engine_status
+from fusee.admin.messages import AskInfo, OwnerInfo
+from fusee.admin.status.engine_status import (
+    EngineStatus,
+    ask_primary,
+    standalone_status,
+    with_engine_status,
+)
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView, State
 from fusee.admin.status.poll import poll_group
@@ -78,6 +84,16 @@ async def replica_problem_lines(target: WebTarget) -> list[ProblemLine]:
     only_slow = {one.name for one in view.replicas if one.is_seen_by_peers}
     reasons = [one for one in view.reasons if one.replica not in only_slow]
     return [ProblemLine(view.state, one.code, one.text, remedy_of(one)) for one in reasons]
+
+
+async def primary_info(target: WebTarget) -> OwnerInfo | None:
+    """Return what the engine or server that leads says about itself. It waits for no backup."""
+    if (group := target.group()) is None:
+        return await target.info()
+    asked = await poll_group(group.seeds, group.tls, LIST_PRIMARY_S, needs_backups=False, brief_s=0)
+    view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
+    answer = None if view is None else await ask_primary(view, AskInfo(), group.tls, LIST_PRIMARY_S)
+    return answer if isinstance(answer, OwnerInfo) else None
 
 
 async def group_status(group: GroupAddress) -> GroupView:

@@ -4,6 +4,8 @@
 const POLL_MS = 2000;
 const STREAM_POLL_MS = 500;
 const POLL_MS_MAX = 30000;
+const LATE_MS = 6000;
+const STATE_MS = 250;
 // A page that is slow to produce is requested less often, so that it takes little of the engine.
 const WAIT_PER_RESPONSE_TIME = 40;
 
@@ -44,10 +46,13 @@ function update(old, fresh) {
   }
   const ids = new Set([...fresh.children].map((child) => child.id));
   for (const child of [...old.children]) if (child.id && !ids.has(child.id)) child.remove();
+  const oldIds = new Set([...old.children].map((child) => child.id));
   let next = old.firstChild;
   for (const child of [...fresh.childNodes]) {
-    // Text has no state, so skip it to reach an element that can be kept.
-    while (next && child.nodeType === Node.ELEMENT_NODE && next.nodeType !== Node.ELEMENT_NODE) {
+    // Skip to the element with this ID. Text has no state, so skip it to reach any element.
+    const isKept = child.id && oldIds.delete(child.id);
+    const isInTheWay = (node) => (isKept ? node.id !== child.id : child.nodeType === Node.ELEMENT_NODE && node.nodeType !== Node.ELEMENT_NODE);
+    while (next && isInTheWay(next)) {
       const skipped = next;
       next = next.nextSibling;
       skipped.remove();
@@ -67,54 +72,86 @@ function update(old, fresh) {
 }
 
 // An update must not move a row that the user has ticked or is about to open, or change selected text.
-function isInUse() {
-  return !getSelection().isCollapsed || document.querySelector("tbody a:hover, tbody a:focus-visible, tbody :checked, td.tick:hover");
+function reasonToHold() {
+  if (!getSelection().isCollapsed) return "text is selected";
+  if (document.querySelector("tbody :checked")) return "runs are ticked";
+  return document.querySelector("tbody a:hover, tbody a:focus-visible, td.tick:hover") ? "you point at a row" : "";
+}
+
+// A timeline follows the newest operations, unless that would take away a row that is open.
+function urlToRefresh() {
+  const url = new URL(location.href);
+  const timeline = document.querySelector("#timeline:has(> details[open])");
+  if (timeline) url.searchParams.set("from", timeline.dataset.first);
+  return url;
 }
 
 function followUpdates(main, button, notice) {
   let isPaused = false;
+  let dueSince = performance.now();
+  let lastCostMs = 0;
   const shortestWait = () => (main.querySelector(".stream") ? STREAM_POLL_MS : POLL_MS);
+  const mayUpdate = () => !isPaused && !document.hidden && !reasonToHold();
 
   function showProblem(text) {
     notice.hidden = !text;
     notice.textContent = text ? `This page may be out of date. ${text}` : "";
   }
 
-  // Return whether the page reports an outage. Such a page is slow, but takes nothing of the engine.
+  function state() {
+    if (isPaused) return ["Paused", "paused", "Resume live updates"];
+    if (reasonToHold()) return ["On hold", "paused", `Updates are on hold while ${reasonToHold()}`];
+    const isLate = !notice.hidden || performance.now() - dueSince > LATE_MS;
+    return isLate ? ["Late", "late", "Updates are late, so this page may be out of date"] : ["Live", "", "Pause live updates"];
+  }
+
+  function showState() {
+    if (!mayUpdate()) dueSince = performance.now();
+    const [text, style, title] = state();
+    if (button.textContent !== text) button.textContent = text;
+    button.className = `quiet ${style}`;
+    button.title = title;
+  }
+
+  // Return whether the page has waited for a replica. Such a page is slow, but takes little of the engine.
   async function refresh() {
-    const response = await fetch(location.href);
+    const url = urlToRefresh();
+    const response = await fetch(url);
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const fresh = page.querySelector("main");
-    if (response.ok && fresh) {
-      if (!isPaused && !isInUse()) update(main, fresh);
+    const hasWaited = Boolean(fresh?.querySelector("#outage, [data-code=replica_unreachable]"));
+    if (fresh && (response.ok || main.querySelector("#problem"))) {
+      if (mayUpdate() && url.href === urlToRefresh().href) update(main, fresh);
       document.title = page.title;
+      dueSince = performance.now();
       showTicked();
       showProblem("");
-    } else if (fresh && main.querySelector("#problem")) {
-      if (!isPaused && !isInUse()) update(main, fresh);
-      document.title = page.title;
     } else {
       showProblem(page.querySelector("#problem")?.textContent || `The server answered with ${response.status}.`);
     }
-    return Boolean(fresh?.querySelector("#outage"));
+    return hasWaited;
   }
 
   async function poll() {
-    const began = performance.now();
-    let isOutage = false;
-    if (!isPaused && !document.hidden && !isInUse()) {
-      isOutage = await refresh().catch(() => showProblem("The server does not answer."));
+    let wait = 0;
+    if (mayUpdate()) {
+      const began = performance.now();
+      const hasWaited = await refresh().catch(() => showProblem("The server does not answer."));
+      const costMs = hasWaited || !notice.hidden ? 0 : performance.now() - began;
+      // One slow answer, as during a failover, does not show that the page is costly.
+      wait = Math.min(costMs, lastCostMs) * WAIT_PER_RESPONSE_TIME;
+      lastCostMs = costMs;
     }
     button.hidden = !("live" in main.dataset);
-    const wait = isOutage ? POLL_MS : Math.max(shortestWait(), (performance.now() - began) * WAIT_PER_RESPONSE_TIME);
-    if (!button.hidden) setTimeout(poll, Math.min(wait, POLL_MS_MAX));
+    if (button.hidden) clearInterval(stateTimer);
+    else setTimeout(poll, Math.min(Math.max(wait, shortestWait()), POLL_MS_MAX));
   }
 
+  const stateTimer = setInterval(showState, STATE_MS);
   button.hidden = false;
   button.addEventListener("click", () => {
     isPaused = !isPaused;
-    button.textContent = isPaused ? "Paused" : "Live";
-    button.classList.toggle("paused", isPaused);
+    showState();
   });
   setTimeout(poll, shortestWait());
 }
@@ -162,4 +199,9 @@ document.addEventListener("change", (event) => {
   }
   showTicked();
 });
-addEventListener("pageshow", showTicked); // The browser restores the ticks when the user goes back.
+
+// When the user goes back, the browser restores the ticks, and the menus as they were on leaving.
+addEventListener("pageshow", (event) => {
+  if (event.persisted) document.querySelector("form.search")?.reset();
+  showTicked();
+});
