@@ -50,6 +50,11 @@ class BulkJob:
         return self._task is not None
 
     @property
+    def has_outcomes(self) -> bool:
+        """Whether the outcome of any run is known."""
+        return self.result != BulkResult(self.result.total)
+
+    @property
     def is_running(self) -> bool:
         """Whether the call has begun, and has neither finished nor been interrupted."""
         return self._task is not None and not self._task.done()

@@ -157,6 +157,7 @@ async def test_without_a_quorum_a_form_keeps_its_values_and_can_be_sent_again(tm
             assert fields.items() <= inputs_in(reply).items()
             again = await asyncio.to_thread(send, **inputs_in(reply))
             await asyncio.to_thread(followed, browser, again)
+        assert b"<code>signal</code> <code>a</code>" in kept[0].data
         assert (await run.describe()).unread_signals == {"x": 1, "y": 1}
         assert "typed" in await asyncio.to_thread(browser.text, "run", id="b")
 

@@ -15,6 +15,8 @@ lazy from fusee.web.ui.page import Page, PageCall
 
 _TOKENS = "csrf", "request"
 _HIDDEN = "digest", "confirmed_to"
+_SUBJECT = "do", "id", "name", "workflow", "query"
+"""The parameters that say what a form is about."""
 
 
 async def execute_or_keep(
@@ -24,10 +26,14 @@ async def execute_or_keep(
     try:
         outcome = await result_or_outage(execution, call.target, polls)
     except EngineError as error:
-        return _page(form, error)
-    return _page(form, EngineError(outcome.summary)) if isinstance(outcome, Outage) else outcome
+        return _page(call, form, error)
+    return (
+        _page(call, form, EngineError(outcome.summary)) if isinstance(outcome, Outage) else outcome
+    )
 
 
-def _page(form: Form, error: EngineError) -> Page:
+def _page(call: PageCall, form: Form, error: EngineError) -> Page:
     fields = {name: value for name, value in form.items() if name not in _TOKENS}
-    return forms.form_page("resend.html", form, error, fields=fields, hidden=_HIDDEN)
+    subject = [value for name in _SUBJECT if (value := call.parameters.get(name))]
+    values = {"fields": fields, "hidden": _HIDDEN, "subject": subject}
+    return forms.form_page("resend.html", form, error, **values)
