@@ -425,7 +425,8 @@ type ControlEvent struct {
 
 	// The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
 	// with AcceptInputs; "start=new" or "start=repeat" for one with Start; "CODE accepted" for one
-	// that lets the run go on past a diagnostic; or "".
+	// that lets the run go on past a diagnostic; a backfill's period and count; a trigger's run;
+	// or "".
 	Detail string `json:"detail"`
 }
 

@@ -379,7 +379,8 @@ pub struct ControlEvent {
     pub name: String,
     /// The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
     /// with `accept_inputs`; "start=new" or "start=repeat" for one with `start`; "CODE accepted"
-    /// for one that lets the run go on past a diagnostic; or "".
+    /// for one that lets the run go on past a diagnostic; a backfill's period and count; a
+    /// trigger's run; or "".
     pub detail: String,
 }
 

@@ -345,7 +345,8 @@ export interface ControlEvent {
   /**
    * The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry with
    * `accept_inputs`; "start=new" or "start=repeat" for one with `start`; "CODE accepted" for one
-   * that lets the run go on past a diagnostic; or "".
+   * that lets the run go on past a diagnostic; a backfill's period and count; a trigger's run; or
+   * "".
    */
   detail: string;
 }

@@ -18,7 +18,7 @@ import java.time.Instant;
  * @param name The name of a signal, or "".
  * @param detail The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
  * with {@code acceptInputs}; "start=new" or "start=repeat" for one with {@code start}; "CODE accepted" for one
- * that lets the run go on past a diagnostic; or "".
+ * that lets the run go on past a diagnostic; a backfill's period and count; a trigger's run; or "".
  */
 public record ControlEvent(
         @JsonProperty("action") String action,
