@@ -69,6 +69,7 @@ async def test_every_kind_of_run_gets_the_headers_also_after_a_restart():
         assert (await exported(world, "01:00"))[2] == ACME
         assert (await triggered.result())[2] == ACME
         info = await triggered.describe()
+        del info.memo["last_result"]  # The workflow itself has returned its headers.
         assert (info.memo["schedule"], "acme" in repr(info)) == ("s", False)
         assert "acme" not in repr(await schedules.describe("s"))
 
