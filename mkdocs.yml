@@ -60,6 +60,7 @@ not_in_nav: |
   /bench/
   /cluster/
   /conformance/
+  /docs/internals/
   /protocol/
   /sim/
   /tests/
@@ -208,52 +209,10 @@ nav:
       - docs/roadmap.md
   - Contribute:
       - CONTRIBUTING.md
-      - docs/internals/adding.md
-      - docs/internals/ci.md
       - ARCHITECTURE.md
       - Protocols:
           - docs/contribute/host-protocol.md
           - docs/contribute/step-protocol.md
-          - docs/internals/worker-protocol.md
-      - Internals:
-          - docs/internals/words.md
-          - docs/internals/runtime.md
-          - docs/internals/short-path.md
-          - docs/internals/loop.md
-          - docs/internals/payloads.md
-          - docs/internals/failures.md
-          - docs/internals/encryption.md
-          - docs/internals/journal.md
-          - docs/internals/diagnostics.md
-          - docs/internals/guards.md
-          - docs/internals/steps.md
-          - docs/internals/remote-steps.md
-          - docs/internals/queues.md
-          - docs/internals/updates.md
-          - docs/internals/streams.md
-          - docs/internals/time.md
-          - docs/internals/control.md
-          - docs/internals/resets.md
-          - docs/internals/children.md
-          - docs/internals/log.md
-          - docs/internals/schedules.md
-          - docs/internals/database.md
-          - docs/internals/database-matrix.md
-          - docs/internals/langgraph.md
-          - docs/internals/store.md
-          - docs/internals/formats.md
-          - docs/internals/replication.md
-          - docs/internals/node.md
-          - docs/internals/server.md
-          - docs/internals/fleets.md
-          - docs/internals/worker.md
-          - docs/internals/archive.md
-          - docs/internals/operators.md
-          - docs/internals/deploy-check.md
-          - docs/internals/progress.md
-          - docs/internals/simulator.md
-          - docs/internals/model.md
-          - docs/internals/scenarios.md
       - docs/performance.md
       - docs/contribute/how-fusee-is-tested.md
       - docs/contribute/releasing.md

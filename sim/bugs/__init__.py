@@ -35,7 +35,11 @@ class Bug:
     scenario: str
     """The directed scenario that catches the bug every time."""
     failure: str = ""
-    """The failure of a replicated log that the bug reproduces, if any."""
+    """The failure of a replicated log that the bug reproduces, if any.
+
+    A, B and C are replicas. Unless the text says otherwise, A and B hold a committed batch and C
+    does not.
+    """
     equivalent: str = ""
     """Only if no random seed can catch the bug: why it breaks no guarantee."""
     hangs: str = ""

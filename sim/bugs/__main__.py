@@ -137,7 +137,9 @@ def main() -> int:
         return USAGE
     if given.list:
         for bug in bugs:
-            print(f"{bug.name}: {bug.description}")
+            print(f"{bug.name}: {bug.description} Scenario: {bug.scenario}.")
+            if bug.failure:
+                print(f"  It reproduces this failure: {bug.failure}")
         return CAUGHT
     return run_checkers(bugs) if given.checkers else run_bugs(bugs, given)
 

@@ -16,7 +16,7 @@ from ci.commands.shell import (
 PURE_TESTS = below(
     "tests",
     "base journal lint log programs record search testing values vr wire test_docs.py"
-    " test_scenario_table.py test_tidy.py",
+    " test_rules_have_bugs.py test_tidy.py",
 )
 """These compute and never wait for a real clock, so they may share the cores with other work."""
 ENGINE_TESTS = below(
