@@ -83,50 +83,6 @@ async fn charge_all(ctx: Ctx, amounts: Vec<i64>) -> Result<Vec<String>> {
     }
 }
 
-async fn reserve(ctx: Ctx, cents: i64) -> Result<String> {
-    let payment = ctx.shield(move || ctx.step("charge", charge, &cents)).await?;
-    if let Err(error) = ctx.sleep("hold", Duration::from_hours(24)).await {
-        ctx.shield(move || ctx.step("refund", charge, &-cents).attempts(10)).await?;
-        return Err(error);
-    }
-    Ok(payment)
-}
-
-use fusee::{Client, Query, Stream, Update};
-use std::{cell::Cell, rc::Rc};
-
-const CART: Workflow<i64, i64> = Workflow::new("cart");
-const ADD: Update<i64, i64> = Update::new("add");
-const TOTAL: Query<(), i64> = Query::new("total");
-const PAY: Signal<String> = Signal::new("pay");
-const NEWS: Stream<String> = Stream::new("news");
-
-async fn cart(ctx: Ctx, total: i64) -> Result<i64> {
-    let total = Rc::new(Cell::new(total));
-    let (shown, changed) = (total.clone(), total.clone());
-    ctx.on_query(TOTAL, move |()| Ok(shown.get()));
-    let validate = |cents: &i64| if *cents > 0 { Ok(()) } else { Err("the amount must be positive".into()) };
-    ctx.on_validated_update(ADD, validate, async move |cents| {
-        changed.set(changed.get() + cents);
-        Ok(changed.get())
-    });
-    let Some(card) = ctx.wait_for(PAY).timeout(Duration::from_hours(24)).await? else {
-        return ctx.continue_as_new(CART, &total.get()).await;
-    };
-    ctx.write(NEWS, &format!("paid with {card}"));
-    Ok(total.get())
-}
-
-async fn shop(client: &Client) -> Result<i64, Failure> {
-    let (run, _total) = client.start(CART, "cart-7", &0).with_update(ADD, &250).await?;
-    run.signal(PAY, &"visa".into()).id("pay-1").await?;
-    let mut news = run.read(NEWS, 0);
-    while let Some(entry) = news.next().await? {
-        println!("{:?}", entry.item); // None is a restart. Drop each earlier entry that it `voids`.
-    }
-    run.result().await
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Score {
     #[serde(with = "any_float")]
@@ -151,14 +107,6 @@ mod any_float {
     }
 }
 
-use fusee::options::Action;
-
-fn careful(config: Config) -> Config {
-    config
-        .diagnostic("unfinished-tasks", Action::Warn)
-        .diagnostic("unread-signals", Action::Ignore)
-}
-
 use fusee::{RemoteStep, Serving};
 
 const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge");
@@ -180,39 +128,6 @@ async fn work() {
     let worker = StepWorker::new().url("http://127.0.0.1:7118").step(CHARGE, charge).slots(8);
     let outcome = worker.run(tokio::signal::ctrl_c()).await.inspect_err(|error| eprintln!("{error}"));
     std::process::exit(outcome.is_err().into()) // A stuck step must not keep the process alive.
-}
-
-use tokio::signal::unix::{SignalKind, signal};
-
-async fn serve(config: Config) -> Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let engine = Engine::open(config).await?; // Give engine.client() to your web handlers.
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = engine.ended() => {}
-    }
-    Ok(engine.close().await?)
-}
-
-use std::collections::BTreeMap;
-
-tokio::task_local!(static TENANT: String);
-
-struct Tenants;
-
-impl fusee::ContextPropagator for Tenants {
-    fn inject(&self) -> Result<BTreeMap<String, String>> {
-        Ok(TENANT.try_with(|name| ("tenant".into(), name.clone())).into_iter().collect())
-    }
-
-    async fn scope<T: Send>(
-        &self,
-        headers: &BTreeMap<String, String>,
-        attempt: impl Future<Output = T> + Send,
-    ) -> Result<T> {
-        let Some(tenant) = headers.get("tenant") else { return Ok(attempt.await) };
-        Ok(TENANT.scope(tenant.clone(), attempt).await) // With `tracing`: attempt.instrument(span)
-    }
 }
 
 use fusee::testing::{self, Faults};
