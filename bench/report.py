@@ -1,8 +1,8 @@
 """Write every published figure from the saved results.
 
 This rewrites the text between each pair of `<!-- begin NAME -->` and `<!-- end NAME -->` lines in
-README.md, docs/performance.md and bench/BOUNDS.md, and the plots. The rest of each page stays as
-it is. A section without results gets the command that measures them.
+the pages of `PAGES`, and the plots. The rest of each page stays as it is. A section names the
+commit of its figures, or without results the command that measures them.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ COMMANDS = {
 }
 """By the name of a file of results, the command that saves it."""
 PLOTS = {"docs/images/chain.svg": plots.chain_plot, "docs/images/load.svg": plots.load_plot}
-CHAIN_PLOT = "![The time from one step to the next, for each engine]({}images/chain.svg)"
+CHAIN_PLOT = "![The time from one step to the next, for each engine](images/chain.svg)"
 LOAD_PLOT = "![Open-loop latency against offered load, for each engine](images/load.svg)"
 
 
@@ -100,15 +100,21 @@ def machine_table(machines: dict[str, dict[str, Any]]) -> str:
     return tables.markdown(heads, [[name, *cells(facts)] for name, facts in machines.items()])
 
 
-def headline(results: Results, saved: summary.SavedRows) -> str:
+def headline(results: Results, saved: summary.SavedRows, commits: str) -> str:
     """Return the README's figures."""
     floors = [one.figures.floor_us.median for one in results.engines if one.figures]
     machine = (
         f"Python was measured on {results.machine['cpu']}, with a disk that flushes in "
-        f"{tables.duration(p50(floors))}. {summary.conditions(results)}"
+        f"{tables.duration(p50(floors))}. {summary.conditions(results)} {commits}"
     )
     table = tables.headline_table(results, summary.languages_line(saved))
-    return "\n\n".join([table, machine, CHAIN_PLOT.format("docs/")])
+    tasks = summary.pool_beside_celery(saved.get("placement", ()))
+    return "\n\n".join(filter(None, [table, tasks, machine]))
+
+
+def chain_with_plot(results: Results) -> str:
+    """Return the plot of the chains, and the table of those with the order."""
+    return f"{CHAIN_PLOT}\n\n{tables.chain_table(results, 'order')}"
 
 
 def rising_load(results: Results) -> str:
@@ -119,13 +125,14 @@ def rising_load(results: Results) -> str:
 
 def bounds(name: str, saved: Rows) -> str:
     """Return the rows with their verdicts. Gains count only if they are over a baseline."""
-    table, facts = tables.bounds_table(saved.rows), saved.machine
+    rows, facts = tables.without_tasks(saved.rows), saved.machine
+    table = tables.bounds_table(rows)
     if "against" not in facts:
         return table
     if (against := facts["against"]) in BASELINES:
-        return f"This run compared commit `{facts['commit']}` with `{against}`.\n\n{table}"
+        return f"The gains are over commit `{against}`.\n\n{table}"
     missing = f"No comparison with `{REFERENCE}` is saved. {how_to_measure(name)}"
-    rest = [row for row in saved.rows if "gain" not in row.figures]
+    rest = [row for row in rows if "gain" not in row.figures]
     return f"{tables.bounds_table(rest)}\n\n{missing}" if rest else missing
 
 
@@ -135,68 +142,42 @@ def advice(costs: Rows) -> str:
     return f"{table}\n\nThe optimized Python was `{python}`." if python else table
 
 
-def sdks(runtime: str, results: Rows) -> str:
+def sdks(name: str, results: Rows) -> str:
     """Return the figures of one language's SDKs, and the versions that its build has reported."""
-    facts = results.machine
+    facts, runtime = results.machine, RUNTIMES[name]
     others = " and ".join(f"`{text}`" for key, text in facts.items() if key.endswith("_sdk"))
     versions = f"{runtime} was `{facts[runtime.lower()]}`" + (others and f", with {others}")
-    return f"{tables.plain_table(results.rows)}\n\n{versions}."
+    return f"{bounds(name, results)}\n\n{versions}."
 
 
 def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
     return lambda document: table(document.rows)
 
 
-def _picked(name: str, *prefixes: str) -> Callable[[Rows], str]:
-    """Return the writer of a file's rows whose names begin with one of these."""
-
-    def write(saved: Rows) -> str:
-        rows = [row for row in saved.rows if row.name.startswith(prefixes)]
-        return tables.plain_table(rows) if rows else how_to_measure(name)
-
-    return write
-
-
 PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
     "README.md": {},
     "docs/performance.md": {
-        "chain_plot": ("engines", lambda _: CHAIN_PLOT.format("")),
-        "chain_order": ("engines", partial(tables.chain_table, workload="order")),
-        "chain_empty": ("engines", partial(tables.chain_table, workload="empty")),
+        "chain_order": ("engines", chain_with_plot),
         "throughput_order": ("engines", partial(tables.throughput_table, workload="order")),
-        "throughput_empty": ("engines", partial(tables.throughput_table, workload="empty")),
         "load": ("engines", rising_load),
-        "tails": ("tails", _of_rows(tables.tails_table)),
-        "long_tails": ("long_tails", _of_rows(tables.tails_table)),
-        "rival_shapes": ("rival_shapes", _of_rows(tables.shapes_table)),
-        "code_cache": ("shapes", _picked("shapes", "code_cache")),
-        "zones": ("zones", _of_rows(tables.zones_table)),
+        "tasks": ("placement", _of_rows(tables.tasks_table)),
         "process_capacity": ("engines", tables.process_capacity_table),
-        "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
-        "payloads": ("costs", _of_rows(tables.payloads_table)),
-        "advice": ("costs", advice),
-        "group": ("ratios", _of_rows(tables.group_table)),
         "capacity": ("server", _of_rows(tables.capacity_table)),
-        "server": ("server", _of_rows(tables.server_table)),
-        "scale": ("scale", _of_rows(tables.plain_table)),
-        "queue_rates": ("queue_rates", _of_rows(tables.plain_table)),
-        "queues": ("features", _picked("features", "queue")),
-        "remote_and_bulk": ("features", _picked("features", "remote", "bulk")),
-        "placement": ("placement", _of_rows(tables.plain_table)),
-        "streams": ("features", _picked("features", "stream")),
-        "agents": ("features", _picked("features", "agent")),
-        "agent_times": ("agent_times", _of_rows(tables.plain_table)),
-        "graph_times": ("graph_times", _of_rows(tables.plain_table)),
-        **{name: (name, partial(sdks, runtime)) for name, runtime in RUNTIMES.items()},
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
         **{
             name: (name, partial(bounds, name))
             for name in COMMANDS
-            if name not in ("engines", "costs")
+            if name not in ("engines", "costs", *RUNTIMES)
         },
+        **{name: (name, partial(sdks, name)) for name in RUNTIMES},
         "engines": ("engines", lambda results: tables.bounds_table(p99_rows(results))),
+        "chain_empty": ("engines", partial(tables.chain_table, workload="empty")),
+        "throughput_empty": ("engines", partial(tables.throughput_table, workload="empty")),
+        "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
+        "payloads": ("costs", _of_rows(tables.payloads_table)),
+        "advice": ("costs", advice),
     },
 }
 """By page and section: the results that the section shows, and the function that writes it."""
@@ -225,15 +206,24 @@ def combined_sections(saved: dict[str, Results | Rows]) -> dict[str, dict[str, s
     """Return the sections that draw on several files of results, by page."""
     rows = rows_in(saved)
     engines = next((one for one in saved.values() if isinstance(one, Results)), None)
+    machines = {name: one.machine for name, one in saved.items()}
+    subjects = {"engines": "Python's steps", **summary.LANGUAGES}
+    of_readme = summary.commits(machines, subjects | {"placement": "the tasks"})
+    of_summary = summary.commits(machines, subjects | {"rival_shapes": "the other workloads"})
     return {
         "README.md": {
-            "headline": headline(engines, rows) if engines else how_to_measure("engines")
+            "headline": headline(engines, rows, of_readme) if engines else how_to_measure("engines")
         },
         "docs/performance.md": {
-            "summary": summary.wins_and_losses(engines, rows),
-            "machine": machine_table({name: one.machine for name, one in saved.items()}),
+            "summary": f"{summary.wins_and_losses(engines, rows)} {of_summary}".rstrip()
         },
+        "bench/METHOD.md": {"machine": machine_table(machines)},
     }
+
+
+def with_commit(write: Callable[[Any], str], saved: Results | Rows) -> str:
+    """Return a section, and below it the commit that was measured."""
+    return f"{write(saved)}\n\nMeasured at commit `{saved.machine['commit']}`."
 
 
 def render(results: Path, root: Path) -> dict[Path, str]:
@@ -246,7 +236,7 @@ def render(results: Path, root: Path) -> dict[Path, str]:
     combined = combined_sections(saved)
     for page, writers in PAGES.items():
         sections = {
-            section: write(saved[name]) if name in saved else how_to_measure(name)
+            section: with_commit(write, saved[name]) if name in saved else how_to_measure(name)
             for section, (name, write) in writers.items()
         }
         files[root / page] = fill(root / page, sections | combined.get(page, {}))

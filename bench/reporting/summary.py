@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bench.engines.results import Results
 from bench.engines.shapes import AHEAD, BEHIND
@@ -58,8 +58,7 @@ def conditions(results: Results) -> str:
     """Say how Fusee ran in the main comparison, and what limits its figures for three nodes."""
     count = results.machine["cpu"].partition(" x ")[0]
     cores = {"1": "one core", "2": "two cores"}.get(count, f"{count} cores")
-    native = ", and its native module is in use" if results.machine.get("native") else ""
-    return f"Fusee has its default settings{native}. The three nodes share {cores} and one disk."
+    return f"Fusee has its default settings. The three nodes share {cores} and one disk."
 
 
 def languages_line(saved: SavedRows) -> list[str]:
@@ -73,6 +72,38 @@ def languages_line(saved: SavedRows) -> list[str]:
 
     title = f"**Fusee** in {_joined(list(LANGUAGES.values()))}, against Restate on one node"
     return [title, NOT_MEASURED, *map(cell, ("order_1kb", "chain", "throughput")), NOT_MEASURED]
+
+
+def pool_beside_celery(rows: Sequence[Row]) -> str:
+    """Return the README's sentences on tasks, or nothing if an engine has no result."""
+    rates = {row.name: row.figures["per_s"] for row in rows if "per_s" in row.figures}
+    pools = [name for name in rates if name.startswith("celery-")]
+    if not pools or "fusee-served" not in rates:
+        return ""
+    celery = _joined(
+        [f"{rates[name]:,.0f} with `{name.removeprefix('celery-')}`" for name in pools]
+    )
+    text = (
+        f"As a task queue with four processes, a served pool runs "
+        f"**{rates['fusee-served']:,.0f}** empty tasks a second, and Celery on Redis runs "
+        f"{celery}."
+    )
+    if unpooled := rates.get("fusee-unpooled"):
+        text += f" Without a pool, Fusee runs **{unpooled:,.0f}**."
+    return text
+
+
+def commits(machines: Mapping[str, Mapping[str, Any]], subjects: Mapping[str, str]) -> str:
+    """Say at which commit each subject was measured. Both mappings are by a file of results."""
+    by_commit: dict[str, list[str]] = {}
+    for name, subject in subjects.items():
+        if name in machines:
+            by_commit.setdefault(machines[name]["commit"], []).append(subject)
+    parts = [
+        f"`{commit}`" + (f" for {_joined(measured)}" if len(by_commit) > 1 else "")
+        for commit, measured in by_commit.items()
+    ]
+    return f"These figures are from commit {'; from '.join(parts)}." if parts else ""
 
 
 def comparisons(saved: SavedRows) -> Iterator[Comparison]:
@@ -141,6 +172,7 @@ def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
     if not any(row.limits for row in saved.get("rival_shapes", ())):
         parts.append(
             "This count is incomplete: results are missing for the "
-            "[other workloads](#other-workloads-beside-restate), where losses are most likely."
+            "[other workloads](../bench/BOUNDS.md#shapes-beside-restate), where losses are most "
+            "likely."
         )
     return "\n\n".join(parts)

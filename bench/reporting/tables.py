@@ -195,16 +195,6 @@ def bounds_table(rows: Sequence[Row]) -> str:
     return markdown(heads, cells)
 
 
-def plain_table(rows: Sequence[Row]) -> str:
-    """Return rows as plain measurements, without their bounds."""
-    return markdown(["measure", "figure"], [[row.measure, _with_remark(row)] for row in rows])
-
-
-def _with_remark(row: Row) -> str:
-    remarks = {"FAILED": " (the measurement failed)", "DISTURBED": " (on a busy machine)"}
-    return row.text + remarks.get(row.verdict, "")
-
-
 def _figures(rows: Sequence[Row]) -> dict[str, dict[str, float]]:
     """Return the figures of the rows that were measured, by name."""
     return {row.name: row.figures for row in rows if not row.problem}
@@ -261,61 +251,22 @@ def advice_table(rows: Sequence[Row]) -> str:
     return markdown(["gain with", *loads.values()], cells)
 
 
-def group_table(rows: Sequence[Row]) -> str:
-    """Return a group's absolute figures, from the rows of `python -m bench`."""
-    lines = {
-        "failover": (
-            "time from `kill -9` of a primary with 10,000 open runs to the first new commit",
-            "{current:,.0f} ms",
-        ),
-        "idle_cpu": ("CPU of an idle replica", "{current:.1f} % of a core"),
-    }
-    return _picked_table(rows, lines)
+def tasks_table(rows: Sequence[Row]) -> str:
+    """Return the rate of tasks on Fusee and on Celery, their wait and their CPU time."""
+
+    def cells(row: Row) -> list[str]:
+        wait = " / ".join(duration(row.figures[name]) for name in ("p50_us", "p99_us"))
+        text = row.text + (" (on a busy machine)" if row.verdict == "DISTURBED" else "")
+        return [row.measure.partition(": ")[2], text, wait, duration(row.figures["cpu_us"])]
+
+    heads = ["engine", "tasks/s", "enqueue to start, p50 / p99", "CPU per task"]
+    return markdown(heads, [cells(row) for row in rows if "per_s" in row.figures])
 
 
-def shapes_table(rows: Sequence[Row]) -> str:
-    """Return the times of Fusee and Restate for each shape."""
-
-    def cells(figures: dict[str, float], time: str) -> list[str]:
-        both = (duration(figures[f"{engine}_{time}_us"]) for engine in ("fusee", "restate"))
-        return [" / ".join(both), f"{figures[time]:.2f}"]
-
-    lines = [
-        [*row.measure.split(": "), *cells(row.figures, "elapsed"), *cells(row.figures, "cpu")]
-        for row in rows
-        if "elapsed" in row.figures
-    ]
-    lines += [["", row.name, "the measurement failed"] for row in rows if row.problem]
-    heads = ["in", "operation", "time: Fusee / Restate", "ratio", "CPU: Fusee / Restate", "ratio"]
-    return markdown(heads, lines)
-
-
-def zones_table(rows: Sequence[Row]) -> str:
-    """Return the time of a step between zones, beside the round trip and the flush."""
-    times = ("step_us", "round_trip_us", "flush_us")
-    cells = [
-        [
-            row.measure.partition(":")[0],
-            *(duration(row.figures[name]) if name in row.figures else "-" for name in times),
-            _with_remark(row),
-        ]
-        for row in rows
-    ]
-    return markdown(["engine", "step p50", "round trip", "flush", "step / their sum"], cells)
-
-
-def tails_table(rows: Sequence[Row]) -> str:
-    """Return the working tree's latencies under load, without the gains."""
-    cells = [
-        [
-            row.measure.partition(":")[0],
-            f"{row.figures['runs_per_s']:,.0f}",
-            *(duration(1000 * row.figures[name]) for name in ("p50", "p99", "block")),
-        ]
-        for row in rows
-        if "block" in row.figures
-    ]
-    return markdown(["engine", "runs/s", "p50", "p99", "longest block of the loop"], cells)
+def without_tasks(rows: Sequence[Row]) -> list[Row]:
+    """Return the rows that `tasks_table` does not show."""
+    shown = {row.name for row in rows if "per_s" in row.figures}
+    return [row for row in rows if row.name.removesuffix("_wait") not in shown]
 
 
 def capacity_table(rows: Sequence[Row]) -> str:
@@ -335,37 +286,3 @@ def capacity_table(rows: Sequence[Row]) -> str:
         "workers served, with steps of 1 ms",
     ]  # fmt: skip
     return markdown(heads, [[str(n), *cells(found.get(f"server_cpu_{n}"))] for n in (10, 100)])
-
-
-def server_table(rows: Sequence[Row]) -> str:
-    """Return the absolute figures of server mode, other than its capacity."""
-    lines = {
-        "chain": (
-            "p50 of a dependent empty step: in a worker, and standalone",
-            "{worker_us:,.0f} µs, {standalone_us:,.0f} µs",
-        ),
-        "scaling": (
-            "throughput of steps that use 1 ms of CPU: with one worker, and with two",
-            "{one_per_s:,.0f} steps/s, {two_per_s:,.0f} steps/s",
-        ),
-        "kill": (
-            "time from `kill -9` of a worker to the next step of its run",
-            "{moved_ms:,.0f} ms",
-        ),
-        "pause": (
-            "p99 of the wait between steps: normally, and while another worker is stopped",
-            "{normal_us:,.0f} µs, {paused_us:,.0f} µs",
-        ),
-        "many": ("the server's memory with 64 workers and 500 clients", "{server_mib:,.0f} MiB"),
-    }
-    return _picked_table(rows, lines)
-
-
-def _picked_table(rows: Sequence[Row], lines: dict[str, tuple[str, str]]) -> str:
-    """Return a table of lines: by a row's name, a description and a format for its figures."""
-    found = _figures(rows)
-    cells = [
-        [measure, text.format_map(found[name]) if name in found else NOT_MEASURED]
-        for name, (measure, text) in lines.items()
-    ]
-    return markdown(["measure", "figure"], cells)

@@ -40,6 +40,7 @@ MACHINE = {
 }
 MISSED = Limit("gain", "", at_least=0.9)
 PAGE = "docs/performance.md"
+BOUNDS = "bench/BOUNDS.md"
 ROWS = {
     "ratios": [Row("failover", "failover", "0.80", {"gain": 0.8, "current": 41}, [MISSED])],
     "scale": [
@@ -95,12 +96,12 @@ def generate(folder: Path) -> dict[str, str]:
     return rewrite(folder)
 
 
-def test_the_page_gets_both_workloads_and_absent_engines(tmp_path: Path) -> None:
+def test_the_pages_get_both_workloads_and_absent_engines(tmp_path: Path) -> None:
     pages = generate(tmp_path)
     page = pages[PAGE]
 
-    assert 0 < page.find("| Fusee, local | 300 µs |") < page.find("| Fusee, local | 150 µs |")
-    assert "| Fusee, local | 150 µs | 150 µs | 100 µs | 1.5 | 1.0 |" in page
+    assert "| Fusee, local | 300 µs |" in page
+    assert "| Fusee, local | 150 µs | 150 µs | 100 µs | 1.5 | 1.0 |" in pages[BOUNDS]
     assert "| 20 runs/s: 2.50 ms / 2.50 ms |" in page
     assert "| DBOS, SQLite | missing |" in page
     assert "| DBOS, PostgreSQL | failed |" in page
@@ -114,11 +115,9 @@ def test_the_headline_has_the_best_other_engine_of_each_column(tmp_path: Path) -
     assert "| 200 µs (Restate) | 617 (Absurd) | 100 µs (Restate) | 1,230 (Absurd) |" in readme
 
 
-@pytest.mark.parametrize("facts", [{}, {"native": False}, {"native": True}])
-def test_the_headline_states_its_conditions(tmp_path: Path, facts: dict[str, bool]) -> None:
-    save_engines(tmp_path, **facts)
-    native = ", and its native module is in use" if facts.get("native") else ""
-    text = f"Fusee has its default settings{native}. The three nodes share two cores and one disk."
+def test_the_headline_states_its_conditions(tmp_path: Path) -> None:
+    save_engines(tmp_path)
+    text = "Fusee has its default settings. The three nodes share two cores and one disk."
 
     assert [name for name, page in rewrite(tmp_path).items() if text in page] == ["README.md", PAGE]
 
@@ -132,39 +131,52 @@ def test_opening_is_bounded_in_steps_a_second(open_s: float, verdict: str) -> No
     assert row.verdict == verdict
 
 
-def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
-    page = generate(tmp_path)[PAGE]
+def test_the_pages_get_costs_advice_and_capacity(tmp_path: Path) -> None:
+    pages = generate(tmp_path)
 
-    assert "| the order as a dict | not measured | 1.50 ms (30.0) | not measured |" in page
-    assert "| fewer collections | not measured | 1.07 |" in page
-    assert "| an optimized Python |" not in page
-    assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in page
-    assert "first new commit | 41 ms |" in page
-    assert "| reopen | - (the measurement failed) |" in page
+    assert "| the order as a dict | not measured | 1.50 ms (30.0) | not measured |" in pages[BOUNDS]
+    assert "| fewer collections | not measured | 1.07 |" in pages[BOUNDS]
+    assert "| an optimized Python |" not in pages[BOUNDS]
+    assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in pages[PAGE]
 
 
-def test_both_pages_get_the_published_features(tmp_path: Path) -> None:
+def test_each_figure_of_a_feature_stands_once(tmp_path: Path) -> None:
     pages = generate(tmp_path)
     rows = ("opening | 1.10", "a remote step | 4.0", "a bulk pause | 9.0", "an item | 0.30")
 
     for row in (*rows, "over DBOS | 20.0", "an agent | 1.40", "added to a turn | 0.25"):
-        assert [page for page, text in pages.items() if row in text] == [PAGE, "bench/BOUNDS.md"]
-    assert "parked runs in Node | 1.05 | Node was `v20.1.0`." in pages[PAGE]
-    assert "| backup |" not in pages[PAGE]
+        assert [page for page, text in pages.items() if row in text] == [BOUNDS]
+
+
+def test_the_served_pool_stands_beside_celery_with_its_own_commit(tmp_path: Path) -> None:
+    times = {"p50_us": 500, "p99_us": 900, "cpu_us": 700}
+    rows = [
+        Row(name, f"tasks a second: {name}", f"{rate} (1-2)", times | {"per_s": rate})
+        for name, rate in {"fusee-served": 300, "celery-solo": 600}.items()
+    ]
+    save(tmp_path / "placement.json", MACHINE | {"commit": "def5678"}, rows)
+    save_engines(tmp_path)
+
+    pages = rewrite(tmp_path)
+
+    readme = pages["README.md"]
+    assert "**300** empty tasks a second, and Celery on Redis runs 600 with `solo`." in readme
+    assert "commit `abc1234` for Python's steps; from `def5678` for the tasks." in readme
+    assert "600 (1-2) | 500 µs / 900 µs | 700 µs | Measured at commit `def5678`." in pages[PAGE]
+    assert "600 (1-2)" not in pages[BOUNDS]
 
 
 def test_the_section_of_an_sdk_names_the_versions_of_its_build(tmp_path: Path) -> None:
     versions = {"go": "go1.2", "one_sdk": "one v3", "other_sdk": "other v4"}
     save(tmp_path / "go.json", MACHINE | versions, [Row("parked", "parked runs", "1.07")])
 
-    assert "1.07 | Go was `go1.2`, with `one v3` and `other v4`." in rewrite(tmp_path)[PAGE]
+    assert "| Go was `go1.2`, with `one v3` and `other v4`." in rewrite(tmp_path)[BOUNDS]
 
 
 def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
     pages = generate(tmp_path)
 
-    assert "| a list | 1.2 ms | >= 0.9 | NOT REACHED | aim 3 |" in pages["bench/BOUNDS.md"]
-    assert "| a list | 1.2 ms |" in pages[PAGE]
+    assert "| a list | 1.2 ms | >= 0.9 | NOT REACHED | aim 3 |" in pages[BOUNDS]
     assert [text for text in (">= 0.9", "NOT REACHED", "aim 3") if text in pages[PAGE]] == []
 
 
@@ -172,10 +184,10 @@ def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
 def test_only_gains_over_a_baseline_are_published(tmp_path: Path, against: str) -> None:
     save(tmp_path / "ratios.json", MACHINE | {"against": against}, ROWS["ratios"])
 
-    page = rewrite(tmp_path)["bench/BOUNDS.md"]
+    page = rewrite(tmp_path)[BOUNDS]
 
     assert ("| failover | 0.80 |" in page) == (against in BASELINES)
-    assert (f"`abc1234` with `{against}`" in page) == (against in BASELINES)
+    assert (f"over commit `{against}`" in page) == (against in BASELINES)
 
 
 def test_the_default_baseline_is_the_previous_release() -> None:
@@ -205,7 +217,7 @@ def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Pa
     assert "| a run of one step | 4.0 times as long (40 µs against 10 µs) | | Go |" in opening
     assert "loses 2 and ties 1" in opening
     assert "This count is incomplete" in opening
-    assert "| 10 µs / 30 µs | 3.00 | 10 µs / 20 µs | 2.00 |" in pages[PAGE]
+    assert "CPU 10 µs against 20 µs; elapsed 10 µs against 30 µs" in pages[BOUNDS]
     assert "| 0.5 times as fast (Go) |" in pages["README.md"]
 
 
@@ -214,7 +226,7 @@ def test_a_section_without_results_says_how_to_measure_them(tmp_path: Path) -> N
 
     assert (
         'run `make bench SUITE=costs ARGS="--json bench/results/costs.json"`'
-        in rewrite(tmp_path)[PAGE]
+        in rewrite(tmp_path)[BOUNDS]
     )
 
 

@@ -17,7 +17,6 @@ from bench import in_flight, store_bytes
 from bench.harness.deployment import ROOT
 from bench.harness.rounds import Plan
 from bench.preload import preloading
-from bench.reporting.tables import tails_table
 from bench.tails import measures
 from bench.tails.measures import MEASURES
 from bench.tails.open_loop import Timings, floor_ms, offer
@@ -87,12 +86,6 @@ def test_background_work_may_double_the_median(p50, verdict):
     (row,) = MEASURES["during_replay"].rows("during_replay", [(figures,)], [])
 
     assert row.verdict == verdict
-
-
-def test_the_manual_gets_one_line_for_each_load():
-    (line,) = tails_table(rows_of("group_5", {})).splitlines()[2:]
-
-    assert " ".join(line.split()) == "| a group, 5 % load | 50 | 2.00 ms | 6.00 ms | 5.00 ms |"
 
 
 def test_work_starts_without_waiting_for_earlier_work():

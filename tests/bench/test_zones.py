@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from bench import zones
-from bench.reporting.tables import zones_table
+from bench.reporting.tables import bounds_table
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ def test_a_step_is_compared_with_the_measured_delays(name, sample, verdict):
     row = zones.row(name, [zones.Sample(*sample)])
 
     assert row.verdict == verdict
-    assert ("1.10 ms" in zones_table([row])) == (verdict != "FAILED")
+    assert ("1.10 ms" in bounds_table([row])) == (verdict != "FAILED")
 
 
 @pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and cc")

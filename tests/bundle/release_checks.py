@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -17,7 +18,9 @@ from bundle.release import DIST
 from bundle.target import X64
 from bundle.tools import BuildFailed, run
 from fusee import __version__
+from tests.support import readme
 from tests.support.children import ROOT
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 MODULE = NAMES.go
@@ -49,16 +52,26 @@ def test_the_python_packages_have_the_tracked_files_and_no_others():
 
 @pytest.mark.parametrize("package", [release.WHEEL, release.SOURCE])
 def test_the_quickstart_of_the_readme_charges_once(package, tmp_path):
-    program = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "README.md").read_text())[0]
-    (tmp_path / "shop.py").write_text(program)
+    (tmp_path / "shop.py").write_text(readme.program())
     run(sys.executable, "-m", "venv", tmp_path / "env")
     tools = tmp_path / "env/bin"
     run(tools / "pip", "install", f"{DIST / package}[web]", cwd=tmp_path)
 
-    first, second = (run(tools / "python", "shop.py", cwd=tmp_path) for _ in range(2))
+    dev, start, show = ([tools / "fusee", *shlex.split(line)[1:]] for line in readme.commands())
+    variables = {name: text for name, text in os.environ.items() if not name.startswith("PYTHON")}
 
-    assert (first, second) == (f"charging 1980\n{second}", "shipped, paid by ch_1\n")
-    assert "completed" in run(tools / "fusee", "runs", "list", "--dir", "data", cwd=tmp_path)
+    with subprocess.Popen(
+        [*dev, "--ui-port", "0"], cwd=tmp_path, env=variables, stdout=subprocess.PIPE, text=True
+    ) as engine:
+        try:
+            wait_until(lambda: list(tmp_path.glob(".fusee/owner.sock")))
+            run(*start, cwd=tmp_path)
+            wait_until(lambda: "paid by ch_1" in run(*show, cwd=tmp_path))
+        finally:
+            engine.kill()
+        output = engine.communicate()[0]
+
+    assert output.count("charging 1980") == 1
 
 
 def test_ansible_finds_the_playbooks_of_the_installed_collection(tmp_path):
