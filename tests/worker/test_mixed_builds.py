@@ -153,10 +153,7 @@ def handlers(is_new):
     return code, [work]
 
 
-@edit(
-    "Add a step to a pool, or a workflow",
-    "Add an operation that no open run has reached",
-)
+@edit("Add an operation that no open run has reached")
 def new_step(is_new):
     @fusee.step(pool="p")
     async def added() -> None:
