@@ -18,7 +18,12 @@ Each diagnostic of Fusee ends with its code, such as `[large-payload]`.
 
 An entry about your code lists the languages in which Fusee finds it.
 The other entries concern the engine, and apply to every language.
+
+An entry without an action is a warning, and the action `error` only raises the level of its log
+line. An entry that does not say how often it is logged is logged each time. Any other has at most
+100 lines an hour, unless it names another number.
 """
+_LINES_MAX = 100
 _AS_AN_ERROR = {
     "run": "holds the run",
     "call": "refuses the call",
@@ -43,19 +48,17 @@ def _entry_text(entry: Diagnostic) -> str:
     if entry.strict_if:
         action = f"`error` if {entry.strict_if}. Otherwise, and with `strict = false`, {action}"
     languages = f"- **Languages:** {', '.join(entry.languages)}.\n" if entry.languages else ""
-    return (
-        f"### {entry.code}\n\n{entry.cause}\n\n- **Remedy:** {entry.remedy}\n{languages}"
-        f"- **Action:** {action}. An error {_AS_AN_ERROR[entry.stops]}.\n"
-        f"- **Logged:** {_frequency(entry)}.\n"
-    )
+    text = f"### {entry.code}\n\n{entry.cause}\n\n- **Remedy:** {entry.remedy}\n{languages}"
+    if (action, entry.stops) != ("`warn`", "nothing"):
+        text += f"- **Action:** {action}. An error {_AS_AN_ERROR[entry.stops]}.\n"
+    return text + (f"- **Logged:** {_frequency(entry)}.\n" if entry.per else "")
 
 
 def _frequency(entry: Diagnostic) -> str:
-    if not entry.per:
-        return "each time"
     again = ""
     if entry.again_s:
         size, unit = next(period for period in _PERIODS if entry.again_s % period[0] == 0)
         count = entry.again_s // size
         again = f", and again after {f'{count} {unit}s' if count > 1 else f'one {unit}'}"
-    return f"once for each {entry.per}{again}; at most {entry.lines_max} lines an hour"
+    most = "" if entry.lines_max == _LINES_MAX else f"; at most {entry.lines_max} lines an hour"
+    return f"once for each {entry.per}{again}{most}"
