@@ -20,6 +20,7 @@ PROGRESS = re.compile(r"\b(readline|receive|take|run_next|run_turns|advance|inhe
 ALLOWED = {
     "embed/group/test_served_pools.py: compute": "a step whose loop is its work",
     "embed/steps/test_closing.py: pages": "a step whose sleeps are its work",
+    "integrations/tasks_project/blog/tasks.py: publish": "a project that cannot import the tests",
     "io/host/test_clock.py: test_monotonic_time_is_in_nanoseconds_and_never_goes_back": (
         "it compares two clocks"
     ),

@@ -19,6 +19,7 @@ from fusee.server import Server
 from tests.support.aio import in_loop
 from tests.support.apps import ui_shop as shop
 from tests.support.groups.clusters import replicas
+from tests.support.waiting import until
 from tests.support.web import served_api
 from tests.web.test_actions import followed, outcomes_in, problem_in, served
 from tests.web.test_bulk_api import CARTS, finished
@@ -197,8 +198,9 @@ async def test_a_query_s_call_follows_continue_as_new_but_no_reset():
         await is_reset.reset(to=1)
         for run in (goes_on, is_reset):
             await run.signal("go")
-        while await engine.count("status = 'continued'") < 2:
-            await asyncio.sleep(0.01)
+        await until(
+            lambda: engine.count("status = 'continued'"), lambda count: count >= 2, every_s=0.01
+        )
 
         result = await bulk.BulkCall(client, template, selection).run()
 
@@ -273,8 +275,9 @@ async def test_a_trigger_says_at_once_that_its_fleet_has_no_worker(tmp_path):
             for answer in (*await asyncio.to_thread(trigger), reply.text):
                 assert "fleet 'mail' has no worker" in answer
             async with Engine.open(server.url, **mail):
-                while await engine.count("schedule = 'n'") < 3:
-                    await asyncio.sleep(0.05)
+                await until(
+                    lambda: engine.count("schedule = 'n'"), lambda count: count >= 3, every_s=0.05
+                )
                 assert "has no worker" not in await asyncio.to_thread(
                     browser.text, "schedule", name="n"
                 )

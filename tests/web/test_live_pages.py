@@ -7,6 +7,7 @@ import pytest
 import fusee
 from fusee import Context, Engine, workflow
 from tests.support.browser import chromium, find_chromium
+from tests.support.waiting import wait_until
 from tests.support.web_token import authorization
 from tests.web.test_browser import HANG_MS, expect, in_thread
 
@@ -105,8 +106,7 @@ def test_an_open_row_stays_open_while_the_run_goes_on(visit):
     def advance(engine, operations):
         run = engine.sync.get(ticker, "t")
         run.signal("steps", 60)
-        while run.describe().journal_operations < operations:
-            time.sleep(0.01)
+        wait_until(run.describe, lambda info: info.journal_operations >= operations)
 
     with_engine(lambda engine: engine.sync.start(ticker, "t"))
     with_engine(lambda engine: advance(engine, 62))

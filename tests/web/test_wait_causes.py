@@ -13,7 +13,7 @@ from fusee.cli.main import cli
 from fusee.server import Server
 from tests.support.aio import in_loop
 from tests.support.groups.clusters import replicas
-from tests.support.waiting import wait_until
+from tests.support.waiting import until, wait_until
 from tests.web.test_overview import browser_of
 from tests.web.test_run_page import text_of
 
@@ -87,8 +87,7 @@ async def test_a_run_names_its_fleet_while_that_has_no_worker(tmp_path):
         ):
             async with Engine.open(server.url, workflows=[mail], fleet="mail") as worker:
                 run = await worker.start(mail, "m")
-                while not (await run.describe()).pending:
-                    await asyncio.sleep(0.01)
+                await until(run.describe, lambda info: info.pending, every_s=0.01)
                 page = await asyncio.to_thread(browser_of(server.engine).text, "run", id="m")
                 assert "no worker" not in page
 
