@@ -33,6 +33,10 @@ class OwnWorker(Protocol):
         """Return whether the step is short, and would begin here soon."""
         ...
 
+    def note_round_trip(self, step: str, took_us: int) -> None:
+        """Take the time from a claim to its outcome, for a call that went through the broker."""
+        ...
+
     def take_direct(self, call: DirectCall) -> None:
         """Run an attempt in the next free slot."""
         ...

@@ -31,6 +31,9 @@ UNREADABLE_S = 10.0
 """For how long a step worker takes no attempts after one that it could not decrypt."""
 DIRECT_NS = 500_000
 """A step that takes longer goes through the broker, even if its owner serves its pool."""
+FAST_TRIP_US, FAST_TRIPS = 5_000, 16
+"""After so many fast calls in a row through the broker, an owner tries the step itself. Otherwise a
+chain would stay with the step worker that has happened to take its first step."""
 
 
 class ServingEngine(NamedTuple):
@@ -87,6 +90,8 @@ class ServedWorker(StepWorker):
         self._private: dict[str, DirectCall] = {}
         """By token, the attempts from this engine of which the broker has not heard."""
         self._direct_starts: Counter[str] = Counter()
+        apart = {spec.name for spec in specs}
+        self._fast_trips = {name: 0 for name in serving.steps if name not in apart}
         self._context.run(FOR_POOLS.set, True)
 
     def start(self) -> None:
@@ -168,6 +173,14 @@ class ServedWorker(StepWorker):
         has_room = len(self._jobs) + len(self._private) < self._jobs_max and not self._is_pausing()
         is_fit = self._has_new_broker and self._is_serving() and not self._engine.is_unchecked()
         return has_room and is_fit
+
+    def note_round_trip(self, step: str, took_us: int) -> None:
+        """See `OwnWorker.note_round_trip`."""
+        if (count := self._fast_trips.get(step)) is None:
+            return
+        self._fast_trips[step] = (count + 1) % FAST_TRIPS if took_us < FAST_TRIP_US else 0
+        if count + 1 == FAST_TRIPS and took_us < FAST_TRIP_US:
+            self._slots.expect(step, DIRECT_NS // 2)
 
     def take_direct(self, call: DirectCall) -> None:
         """See `OwnWorker.take_direct`."""

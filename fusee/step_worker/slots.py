@@ -28,6 +28,10 @@ class Slots:
         count, mean_ns = self._means.get(step, (0, 0))
         return mean_ns if count >= SAMPLES else 2 * PREFETCH_NS
 
+    def expect(self, step: str, mean_ns: int) -> None:
+        """Assume that a step takes at most so long, until its calls show otherwise."""
+        self._means[step] = SAMPLES, min(mean_ns, self.mean_ns(step))
+
     def depth(self, step: str) -> int:
         """Return how many attempts of a step may wait."""
         each = min(PREFETCH_MAX, PREFETCH_NS // (self.mean_ns(step) + 1))

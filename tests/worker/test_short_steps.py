@@ -10,6 +10,7 @@ import fusee
 from fusee import Context, current_step, workflow
 from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
 from fusee.engine.steps.permits import PermitTable
+from fusee.step_worker import served
 from fusee.step_worker.slots import Slots
 from fusee.wire.calls import Offer, StepPoll
 from tests.server.scripted import with_manual_time
@@ -133,6 +134,20 @@ async def test_a_chain_stays_in_its_owner_and_is_counted(tmp_path, polls, keys):
 
         assert (requests < 50, set(calls.values())) == (True, {1})
         assert site.server.runtime.pool_usage()["p"].started == 200
+
+
+@with_manual_time
+async def test_an_owner_takes_over_a_chain_that_another_process_runs_fast(tmp_path, monkeypatch):
+    monkeypatch.setattr(served, "FAST_TRIP_US", 10**9)
+    async with deployed(tmp_path) as site:
+        (owner,) = await site.workers(1, chain)
+        (await site.join()).serve("p", steps=[stamp])
+        await owner.run(chain, "first", 0)
+        owner.serve("p", steps=[stamp])
+
+        await owner.run(chain, "a", 2 * served.FAST_TRIPS)
+
+        assert f"a/1/{2 * served.FAST_TRIPS}" in extras
 
 
 @pytest.mark.parametrize("event", ["cancel", "the owner closes", "the server restarts"])
