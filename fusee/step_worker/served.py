@@ -90,8 +90,7 @@ class ServedWorker(StepWorker):
         self._private: dict[str, DirectCall] = {}
         """By token, the attempts from this engine of which the broker has not heard."""
         self._direct_starts: Counter[str] = Counter()
-        apart = {spec.name for spec in specs}
-        self._fast_trips = {name: 0 for name in serving.steps if name not in apart}
+        self._fast_trips = {name: 0 for name in serving.steps if name not in specs}
         self._context.run(FOR_POOLS.set, True)
 
     def start(self) -> None:
