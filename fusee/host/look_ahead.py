@@ -55,13 +55,13 @@ def awaits_only(activation: Activation, task: StepTask) -> bool:
 def next_step_result(activation: Activation, codec: RawCodec) -> OpResult | Completed | None:
     """Return the value of a step if a run without handlers gets it in its next turn."""
     machine, inbox = activation.machine, activation.run_state.inbox
-    upcoming: OpResult | Completed | str
+    upcoming: OpResult | Completed
     if (history := machine.history) is not None:
         if history.patches or len(history.deliveries) < 2:
             return None  # The answers about patches depend on the turn.
         upcoming = history.deliveries[0]
-    elif len(inbox) == len(activation.pending) == 1 and type(inbox[0]) is OpResult:
-        upcoming = inbox[0]
+    elif len(inbox) == len(activation.pending) == 1 and type(first := inbox[0]) is OpResult:
+        upcoming = first
     else:
         return None
     op = activation.pending.get(upcoming.position)

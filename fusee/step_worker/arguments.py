@@ -2,7 +2,7 @@
 
 import inspect
 from functools import partial
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
@@ -58,11 +58,14 @@ def _check_fields(sent: bytes, kept: bytes) -> None:
 
 def _dropped(sent: Any, kept: Any) -> str:
     """Return the path of a key that only the first JSON value has, or else ""."""
-    if type(sent) is list and type(kept) is list:
-        items = zip(cast("list[Any]", sent), cast("list[Any]", kept), strict=False)
+    kind: Any = type(sent)  # pyright: ignore[reportUnknownVariableType]
+    if kind is not type(kept):
+        return ""
+    if kind is list:
+        items = zip(sent, kept, strict=False)
         return next((f"[]{path}" for pair in items if (path := _dropped(*pair))), "")
-    if type(sent) is dict and type(kept) is dict:
-        for key, item in cast("dict[str, Any]", sent).items():
+    if kind is dict:
+        for key, item in sent.items():
             if key not in kept:
                 return f".{key}"
             if path := _dropped(item, kept[key]):

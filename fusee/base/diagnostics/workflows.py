@@ -400,14 +400,13 @@ REPLAYS = (
         "unreadable-input",
         "A pending step, or a run that has not begun, cannot decode an input that an earlier build"
         " has accepted. Unless this is an error, that step or run fails for good.",
-        "Roll back, or let the type or the schema accept the old value too. If you have changed a"
-        " step worker, then also use `fusee runs retry`.",
+        "Roll back, or let the type or the schema accept the old value too.",
         stops="run",
         is_strict=True,
         default="error",
         is_of_replay=True,
         per="run",
-        languages=ALL,
+        languages=HOSTED,
     ),
     Diagnostic(
         "missing-error-class",

@@ -58,7 +58,7 @@ class PoolMeter:
         found: dict[str, PoolUsage] = {}
         for pool, started in self._started.items():
             slots = [one.slots for one in workers.values() if pool in one.pools]
-            slots += unknown.get(pool, {}).values()
+            slots += unknown.get(pool, Counter[str]()).values()
             needs = stuck.get(pool, [])
             found[pool] = PoolUsage(
                 waiting[pool],

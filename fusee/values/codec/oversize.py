@@ -112,7 +112,7 @@ class _Count:
 
     def _add_untyped(self, value: Any, classes: frozenset[type] | None) -> None:
         """Count a value without annotation, or a part of a model that has these `classes`."""
-        cls = class_of(value)
+        cls: Any = class_of(value)
         if cls is str or cls is bytes:
             self._take(len(value))
         elif cls in _CONTAINERS:

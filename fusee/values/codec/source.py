@@ -124,7 +124,7 @@ def copy_list(value: Any, depth: int) -> list[Any]:
     items: Any = value.copy()  # pyright: ignore[reportUnknownVariableType]
     if len(items) >= _BULK_MIN:
         if type(items[0]) is not dict and _are_scalars(items):
-            return items
+            return items  # type: ignore[no-any-return]
         if type(items[0]) is dict and (rows := _copy_rows(items)):
             return rows
     return [
