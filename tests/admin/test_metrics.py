@@ -80,6 +80,7 @@ OF_A_GROUP = {
     "replicas": "fusee_group_replicas",
     "runs": "fusee_runs_open",
     "workers": "fusee_server_workers",
+    "pools": "fusee_pool_waiting_steps",
     "joining_replicas": "fusee_learner_lag_ops",
 } | dict.fromkeys(
     ("reasons", "answering", "seen_at_us", "seen_through", "foreign_replicas", "planned"),
