@@ -33,7 +33,7 @@ def shard_of(workflow_id: str, shard_count: int) -> int:
     return int.from_bytes(_digest_of_id(workflow_id), "little") % shard_count
 
 
-@lru_cache(maxsize=256)  # A start needs it several times, while other starts come between.
+@lru_cache(maxsize=1)  # A start needs it twice: to look its ID up, and to find its shard.
 def _digest_of_id(workflow_id: str) -> bytes:
     digest = _new_hash64()
     digest.update(workflow_id.encode())

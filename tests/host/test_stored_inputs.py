@@ -260,6 +260,8 @@ def test_a_failover_to_a_new_build_holds_a_retry_until_the_failover_back(tmp_pat
 
     old, _, _ = replica("a", Old, str), replica("b", Old, str), replica("c", Build, int)
     command("cluster", "init", seeds)
+    # Replica c must finish its deploy check before there is a run that would fail it.
+    wait_until(lambda: [command("cluster", "check", seeds)], every_s=0.1, retry_on=AssertionError)
     old.begin("payout", "a", {"retry": SLOW_RETRY | {"initial": "0.1s", "factor": 1}})
     wait_until(lambda: "the bank is down" in str(old.call("GET", "/runs/a")))
 
