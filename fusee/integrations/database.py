@@ -83,9 +83,9 @@ class BaseDatabase(StartView):
 
         Args:
             engine: An engine in any mode, or a client of a server. Open it before the relay.
-            poll: The longest time between two looks for rows. The default is 0.1 s, and on
-                PostgreSQL the limit is 1 s. The relay looks sooner after its own process has
-                written a row, and after it has delivered one.
+            poll: The longest time between two looks for rows. The default is 0.1 s. The relay
+                looks sooner after its own process has written a row, and after it has delivered
+                one.
             lease: How long other relays leave the rows alone that this one has taken. After a
                 crash, those rows are delayed by this time.
             keep: The least time for which a step's result outlives its run. The result is also

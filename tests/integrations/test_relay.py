@@ -133,22 +133,6 @@ async def test_a_write_wakes_the_relay_of_its_process(app):
 
 
 @needs_postgresql
-@with_one_driver
-@in_loop
-async def test_a_relay_on_postgresql_finds_the_rows_of_other_processes_despite_a_long_poll(app):
-    await app.transact(lambda sql: sql.start(cart, "a", "a"), app.database(outbox="elsewhere"))
-    async with opened() as engine:
-        relay = app.db.relay(engine, poll="1h")
-        relay._pause_s = 3600
-        async with relay:
-            await until(lambda: relay._pause_s != 3600, every_s=0.02)
-
-            app.query("UPDATE fusee_outbox SET outbox = 'default'")
-
-            await until(lambda: not rows_of(app), every_s=0.02)
-
-
-@needs_postgresql
 @pytest.mark.parametrize("app", ["django"], indirect=True)
 @in_loop
 async def test_a_relay_keeps_its_connection_without_conn_max_age(app):

@@ -325,7 +325,7 @@ def test_only_a_scoped_session_can_join(app):
 @with_sqlalchemy
 @pytest.mark.parametrize("fails", [False, True])
 @in_loop
-async def test_by_default_a_commit_of_the_scoped_session_outlasts_a_rollback(app, fails):
+async def test_a_commit_of_a_scoped_session_that_has_not_joined_outlasts_a_rollback(app, fails):
     scoped = with_scoped_session(app, joins=False)
 
     @app.step
@@ -338,7 +338,8 @@ async def test_by_default_a_commit_of_the_scoped_session_outlasts_a_rollback(app
         await settled(sql.session.rollback())
         await sql.enter("fallback")
 
-    await (failure_of(run_once(deposit)) if fails else run_once(deposit))
+    running = run_once(deposit, strict=False)
+    await (failure_of(running) if fails else running)
 
     assert (app.entries(), balances(app)) == ([] if fails else ["fallback"], [1])
 
@@ -362,7 +363,7 @@ async def test_a_step_fails_if_it_leaves_changes_outside_its_transaction(app, fl
             await settled(scoped.flush())
 
     await run_once(read)  # It leaves a transaction open.
-    assert "join_scoped_session=True" in str(await failure_of(run_once(deposit)))
+    assert "join_scoped_session=True" in str(await failure_of(run_once(deposit, strict=False)))
 
     await settled(scoped.commit())
     assert (app.entries(), balances(app)) == ([], [])

@@ -284,7 +284,7 @@ async def test_the_commits_of_a_call_and_of_a_look_up_are_synchronous(app, tmp_p
 
         for directory in (one, two):
             async with Engine.open(directory, workflows=[workflow := calling(enter)]) as engine:
-                await engine.run(workflow, "a", "a")
+                await engine.options(request_id="same").run(workflow, "a", "a")
     app.query("ALTER DATABASE postgres RESET ALL")
 
     assert app.entries() == ["on", "on"]

@@ -92,12 +92,12 @@ def tenant(app):
     """A schema with its own `entries`, and a role that may use nothing else."""
     app.query("CREATE SCHEMA tenant")
     app.query("CREATE TABLE tenant.entries (name TEXT)")
-    app.query("CREATE ROLE tenant")
-    app.query("GRANT ALL ON SCHEMA tenant TO tenant")
-    app.query("GRANT ALL ON tenant.entries TO tenant")
+    app.query("CREATE ROLE renter")
+    app.query("GRANT ALL ON SCHEMA tenant TO renter")
+    app.query("GRANT ALL ON tenant.entries TO renter")
     yield
     app.query("DROP SCHEMA tenant CASCADE")
-    app.query("DROP ROLE tenant")
+    app.query("DROP ROLE renter")
 
 
 @needs_postgresql
@@ -110,13 +110,13 @@ async def test_a_step_may_change_its_role_and_search_path(app, tenant):
     @app.step
     async def enter(sql, name: str) -> None:
         await sql("SET LOCAL search_path = tenant")
-        await sql("SET LOCAL ROLE tenant")
+        await sql("SET LOCAL ROLE renter")
         await sql.signal("other", "go")
         await sql.enter(name)
 
     await run_once(enter)
 
-    assert app.column("SELECT name FROM tenant.entries ORDER BY name") == ["a", "tenant"]
+    assert app.column("SELECT name FROM tenant.entries ORDER BY name") == ["a", "renter"]
     assert (app.entries(), app.column("SELECT workflow_id FROM fusee_outbox")) == ([], ["other"])
 
 
@@ -379,7 +379,7 @@ async def test_a_step_below_atomic_is_retried_after_it_has_lost_its_connection(a
         if len(calls) == 1:
             await sql("SELECT pg_terminate_backend(pg_backend_pid())")
 
-    await run_once(enter)
+    await run_once(enter, strict=False)
 
     assert (len(calls), app.entries()) == (2, ["a"])
 
