@@ -496,6 +496,8 @@ async def test_a_relay_abandons_a_connect_that_hangs_and_its_metric_shows_the_de
         is_down, relay._on_database._limit_s = True, 0.2
         await until(lambda: age_s() and "has not answered for 0.2 s" in caplog.text, every_s=0.02)
 
+        # The end of the relay would cancel a report's connect, which asyncpg logs as an error.
+        monkeypatch.setattr("fusee.integrations.relay.REPORT_S", 3600)
         is_down, relay._on_database._limit_s = False, 60
         await app.transact(lambda sql: sql.start(cart, "a", "a"))
         await until(lambda: not rows_of(app), every_s=0.02)
