@@ -90,6 +90,8 @@ def pool_beside_celery(rows: Sequence[Row]) -> str:
     )
     if unpooled := rates.get("fusee-unpooled"):
         text += f" Without a pool, Fusee runs **{unpooled:,.0f}**."
+    if django := rates.get("django-tasks"):
+        text += f" Django's tasks, which pass through PostgreSQL, reach **{django:,.0f}**."
     return text
 
 
