@@ -9,6 +9,7 @@ from fusee.lint.finding import Finding, Rule
 from fusee.lint.rules import (
     awaits,
     calls,
+    direct_steps,
     discarded_waits,
     loop_variables,
     patches,
@@ -18,10 +19,11 @@ from fusee.lint.rules import (
     step_state,
 )
 from fusee.lint.sources import UNREADABLE, Module, Project, python_files
-from fusee.lint.workflow_code import WorkflowFunction, workflow_functions
+from fusee.lint.workflow_code import findings_in, workflow_functions
 
 _CHECKS = (
     calls.check,
+    direct_steps.check,
     set_order.check,
     awaits.check,
     discarded_waits.check,
@@ -52,21 +54,9 @@ def check_paths(paths: Iterable[Path]) -> CheckReport:
         except UNREADABLE as error:
             findings.add(_unreadable(path, error))
     functions = workflow_functions(Project(modules))
-    return CheckReport(len(files), len(functions), sorted(findings | findings_in(functions)))
-
-
-def findings_in(functions: Iterable[WorkflowFunction]) -> set[Finding]:
-    """Apply every rule to some functions, except where a comment turns it off."""
-    findings: set[Finding] = set()
-    for function in functions:
-        module = function.module
-        findings.update(
-            Finding(str(module.path), node.lineno, module.column_of(node), rule, message)
-            for check in _CHECKS
-            for node, rule, message in check(function)
-            if not module.is_ignored(node, rule)
-        )
-    return findings
+    return CheckReport(
+        len(files), len(functions), sorted(findings | findings_in(functions, _CHECKS))
+    )
 
 
 def _unreadable(path: Path, error: Exception) -> Finding:

@@ -15,13 +15,15 @@ from types import CodeType
 from typing import Any, NamedTuple
 
 from fusee.base.diagnostics import entry
-from fusee.lint.checker import findings_in
 from fusee.lint.finding import Finding, Rule
+from fusee.lint.rules import awaits, direct_steps, step_state
 from fusee.lint.sources import Project
-from fusee.lint.workflow_code import WorkflowFunction, reachable
+from fusee.lint.workflow_code import WorkflowFunction, findings_in, reachable
 lazy from fusee.sdk.workflow import Workflow
 
 RELIABLE_RULES = frozenset({Rule.DIRECT_STEP, Rule.MISSING_RETURN, Rule.STEP_STATE})
+_CHECKS = direct_steps.check, awaits.check, step_state.check
+"""The checks that have those rules. The others would only slow the opening."""
 _LISTED_MAX = 10
 _INSTALLED = frozenset(("site-packages", "dist-packages"))
 
@@ -71,7 +73,8 @@ def _findings_at(project: Project, place: _Place) -> list[Finding]:
     if (module := project.module_at(Path(place.file))) is None:
         return []
     entries = [(module, node) for node in module.functions_at(place.code.co_firstlineno)]
-    findings = findings_in(reachable(project, entries, WorkflowFunction.certainly_reached))
+    functions = reachable(project, entries, WorkflowFunction.certainly_reached)
+    findings = findings_in(functions, _CHECKS)
     return sorted(finding for finding in findings if finding.rule in RELIABLE_RULES)
 
 
@@ -79,11 +82,13 @@ def _imported_files(packages: set[str]) -> set[Path]:
     """Return the files of the application's modules. An installed package may be one of its own."""
     standard, files = os.path.dirname(os.__file__) + os.sep, set[Path]()
     for name, module in sys.modules.copy().items():
+        package = name.partition(".")[0]
+        if package == "fusee" or (package in sys.stdlib_module_names and package not in packages):
+            continue
         # Reading an attribute would import a lazy module.
         file = inspect.getattr_static(module, "__file__", None)
         if isinstance(file, str) and file.endswith(".py"):
-            package = name.partition(".")[0]
             is_library = file.startswith(standard) or not _INSTALLED.isdisjoint(file.split(os.sep))
-            if package in packages or not (is_library or package == "fusee"):
+            if package in packages or not is_library:
                 files.add(Path(file))
     return files

@@ -5,8 +5,9 @@ every function that one of them calls or defines. A function that is only passed
 """
 
 import ast
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
+from fusee.lint.finding import Finding, Violation
 from fusee.lint.sources import Definition, Function, Module, Project, Scope, own_nodes, parameters
 
 _STEP_METHODS = frozenset({"step", "await_completion"})
@@ -162,3 +163,20 @@ def reachable(
             function = found[scope] = WorkflowFunction(project, module, scope)
             pending += reached(function)
     return list(found.values())
+
+
+def findings_in(
+    functions: Iterable[WorkflowFunction],
+    checks: Sequence[Callable[[WorkflowFunction], Iterable[Violation]]],
+) -> set[Finding]:
+    """Apply rules to some functions, except where a comment turns it off."""
+    findings: set[Finding] = set()
+    for function in functions:
+        module = function.module
+        findings.update(
+            Finding(str(module.path), node.lineno, module.column_of(node), rule, message)
+            for check in checks
+            for node, rule, message in check(function)
+            if not module.is_ignored(node, rule)
+        )
+    return findings

@@ -1,4 +1,4 @@
-"""Calls whose result or effect differs on replay: clocks, randomness, I/O, threads and steps."""
+"""Calls whose result or effect differs on replay: clocks, randomness, I/O and threads."""
 
 import ast
 import re
@@ -8,7 +8,7 @@ from typing import NamedTuple
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
 from fusee.lint.uses import is_only_logged
-from fusee.lint.workflow_code import WorkflowFunction, has_decorator
+from fusee.lint.workflow_code import WorkflowFunction
 
 
 class _Forbidden(NamedTuple):
@@ -88,21 +88,13 @@ _QUERY_METHODS = re.compile(r"a?(get|create|update|delete|count|exists|first|get
 def check(function: WorkflowFunction) -> Iterator[Violation]:
     """Yield the calls that belong in a step or have a counterpart on `ctx`."""
     for call in function.calls:
-        if (
-            found := _check_name(function, call)
+        found = (
+            _check_name(function, call)
             or _check_method(function, call)
             or _check_defaults(function, call)
-        ):
-            if found[1] != _CLOCK_ADVICE or not is_only_logged(function, call):
-                yield Violation(call, found[0], f"{ast.unparse(call.func)}() {found[1]}")
-        elif any(
-            has_decorator(function.project, home, callee, "step")
-            for home, callee in function.callees(call)
-        ):
-            name = ast.unparse(call.func)
-            advice = f"write `await ctx.step({name}, ...)`"
-            text = f"the step {name} is called directly, so it runs again on every replay; {advice}"
-            yield Violation(call, Rule.DIRECT_STEP, text)
+        )
+        if found and (found[1] != _CLOCK_ADVICE or not is_only_logged(function, call)):
+            yield Violation(call, found[0], f"{ast.unparse(call.func)}() {found[1]}")
     for node in function.nodes:
         if (
             isinstance(node, ast.Name | ast.Attribute)
