@@ -195,7 +195,7 @@ def test_every_safe_edit_of_the_guide_is_tested():
 @with_manual_time
 async def test_no_run_fails_while_the_workers_are_replaced(tmp_path, name, is_rollback):
     _, make = EDITS[name]
-    runs, job = [], build(make, is_rollback)[0]
+    runs, successors, job = [], [], build(make, is_rollback)[0]
 
     async def place_runs():
         """Start runs on both workers, and let a half of all runs go on."""
@@ -212,9 +212,13 @@ async def test_no_run_fails_while_the_workers_are_replaced(tmp_path, name, is_ro
         for worker in workers:
             await place_runs()
             await in_time(worker.close())
-            await start_worker(site, make, not is_rollback)
+            successors.append(await start_worker(site, make, not is_rollback))
         for run in runs[1::2]:
             await in_time(run.signal("go"))
+        if is_rollback and make is new_step:  # A run that has passed the new step needs its code.
+            await pass_time(2)
+            await in_time(asyncio.gather(*(worker.close() for worker in successors)))
+            await start_worker(site, make, True)
 
         await in_time(asyncio.gather(*(run.result() for run in runs)))
 

@@ -18,6 +18,7 @@ Kind = griffe.BreakageKind
 LISTED = {
     r"\(strict=False\) has become": "A diagnostic that can mean a wrong result",
     r"\(deploy_check=False\) has become": "Replicas and workers make [the deploy check]",
+    r"\(accept_unknown_workflows=False\) has become": "`accept_unknown_workflows` is on",
     "record_errors_on_close": "`record_errors_on_close`",
 }
 
