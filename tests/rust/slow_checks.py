@@ -140,9 +140,9 @@ def test_a_program_that_aborts_at_a_panic_gets_a_diagnostic(tmp_path):
         async fn main() {
             let idle = || fusee::Workflow::new("idle").define(async |_: fusee::Ctx, ()| Ok(()));
             let config = || fusee::Config::new().dir(":memory:").workflow(idle());
-            fusee::Engine::open(config()).await.unwrap().close().await.unwrap();
-            let refusing = config().diagnostic("panic-abort", fusee::options::Action::Error);
-            print!("{}", fusee::Engine::open(refusing).await.unwrap_err());
+            let accepting = config().diagnostic("panic-abort", fusee::options::Action::Warn);
+            fusee::Engine::open(accepting).await.unwrap().close().await.unwrap();
+            print!("{}", fusee::Engine::open(config()).await.unwrap_err());
         }"""
     )
     sdk = ["--crate-type=lib", "--crate-name=fusee", CRATE / "src/lib.rs"]

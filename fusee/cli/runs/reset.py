@@ -125,6 +125,15 @@ def reset(
     _print_resets(done, output, is_dry_run=dry_run)
 
 
+def _checked_code(
+    _context: click.Context, _option: click.Parameter, code: str | None
+) -> str | None:
+    try:
+        return None if code is None else check_code(code)
+    except ValueError as error:  # Older releases of click drop the message of a `type` function.
+        raise click.BadParameter(str(error)) from None
+
+
 @click.command("retry")
 @click.argument("name", metavar="[ID]", type=RUN_ID, required=False)
 @bulk_options("failed or held")
@@ -138,7 +147,7 @@ def reset(
 @click.option(
     "--accept",
     "accepted_code",
-    type=check_code,
+    callback=_checked_code,
     metavar="CODE",
     help="Let a run that is held for this diagnostic go on. It then only warns of that code.",
 )
