@@ -115,6 +115,8 @@ class RunRules(msgspec.Struct, frozen=True, gc=False):
     """A hosted run that continues as new waits for the steps of its handlers."""
     records_stream_ends: Annotated[bool, 6]
     """The run records what its readers need from earlier runs that would expire before it."""
+    shares_signals: Annotated[bool, 9]
+    """The run that continues it may leave a large backlog of signals in earlier journals."""
     cancels_leftover_tasks: Annotated[bool, 9]
     """A workflow that returns cancels the tasks that only wait, and runs their cleanup."""
     is_remembered: Annotated[bool, 9]

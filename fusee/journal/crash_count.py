@@ -31,7 +31,7 @@ def has_undelivered(history: History) -> bool:
     Any unread signal counts, because the journal does not show which names have a handler.
     """
     is_cancel_pending = history.control is not None and history.control.is_cancel_pending
-    return is_cancel_pending or bool(history.undelivered or history.unread())
+    return is_cancel_pending or bool(history.undelivered or history.uncopied or history.unread())
 
 
 def due_operations(history: History, now_us: int) -> list[Scheduled]:

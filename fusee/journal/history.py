@@ -69,7 +69,9 @@ from fusee.record.kinds import (
     Reset,
     Resumed,
     Scheduled,
+    SharedSignals,
     SignalReceived,
+    SignalsKnown,
     SlotLent,
     Stage,
     Stalled,
@@ -128,6 +130,11 @@ class History(msgspec.Struct):
     undelivered: dict[int, Completed] = {}
     attempts: dict[int, AttemptFailed] = {}
     signals: dict[int, SignalReceived] = {}
+    signal_last: int = 0
+    """The highest number of a signal, which may be one that the run shares (CN-10)."""
+    shared_last: int = 0
+    uncopied: dict[str, int] = {}
+    """By name, how many signals the run shares with earlier runs and has not copied."""
     consumed: set[int] = set()
     signals_before: dict[int, int] = {}
     """By position, the number of the newest signal when the code got an outcome (SG-14)."""
@@ -324,7 +331,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             if completed is None:
                 raise DamagedJournal(f"{record!r} delivers an outcome that is not recorded")
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
-            if history.signals:
+            if history.signal_last:
                 _rank(history, record.position)
         case BuildChanged():
             place = history.position_last + 1, len(history.deliveries)
@@ -341,7 +348,10 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
         case CompletionStarted():
             history.completions[record.position] = record
         case SignalReceived():
-            history.signals[record.number] = record
+            _add_signal(history, record)
+        case Continues(shared=SharedSignals() as shared):
+            history.signal_last = history.shared_last = shared.last
+            history.uncopied = dict(shared.names)
         case (
             Configured() | Controlled() | Queued() | SlotLent() | Debounced() | AttributesReplaced()
         ):
@@ -376,8 +386,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.has_links |= record.notifies_parent
         case UpdateRequested():
             history.has_update_requests = True
-        case UpdateRefused() | UpdatesKnown():
-            pass  # Only the index of updates uses them.
+        case UpdateRefused() | UpdatesKnown() | SignalsKnown():
+            pass  # They only serve to recognize repeated messages.
         case (
             CallStored()
             | BuildsServed()
@@ -420,6 +430,15 @@ def _add_operation(history: History, record: Scheduled | Immediate) -> None:
         history.first_later_call = len(history.deliveries), record.position
     if record.op == _UPDATE:  # It begins a turn, as an outcome does (UP-1).
         history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
+
+
+def _add_signal(history: History, record: SignalReceived) -> None:
+    history.signals[record.number] = record
+    history.signal_last = max(history.signal_last, record.number)
+    if record.number <= history.shared_last:
+        history.uncopied[record.name] -= 1
+        if not history.uncopied[record.name]:
+            del history.uncopied[record.name]
 
 
 def add_stall(stalls: tuple[Stalled, ...], record: AnyRecord) -> tuple[Stalled, ...]:
@@ -486,7 +505,7 @@ def _add_completed(history: History, record: Completed) -> None:
         history.immediate[record.position] = record
     elif record.delivered:
         history.deliveries.append(record)
-        if history.signals:
+        if history.signal_last:
             _rank(history, record.position)
     else:
         history.undelivered[record.position] = record
@@ -495,7 +514,7 @@ def _add_completed(history: History, record: Completed) -> None:
 def _rank(history: History, position: int) -> None:
     is_ranked = history.scheduled[position].op != OpKind.STEP
     if is_ranked and history.started.rules.ranks_races:
-        history.signals_before[position] = next(reversed(history.signals))
+        history.signals_before[position] = history.signal_last
 
 
 def size_bytes_in(history: History) -> int:

@@ -29,6 +29,7 @@ from fusee.record.kinds import (
     ClosePolicy,
     Completed,
     CompletionStarted,
+    Continues,
     Controlled,
     Delivered,
     ErrorSeen,
@@ -255,11 +256,19 @@ class Prefix:
         self._answered.update(r.target for r in self._calls.values() if r.op == update)
         yield
         self._timeout = _cancelling_timeout(records)
+        first = records[1] if len(records) > 1 else None
+        shared_last = first.shared.last if isinstance(first, Continues) and first.shared else 0
+        shared: dict[int, SignalReceived] = {}
         for index, record in enumerate(records):
-            if (copied := self._copy(record, is_before_cut=index < cut)) is not None:
+            copied = self._copy(record, is_before_cut=index < cut)
+            if type(copied) is SignalReceived and copied.number <= shared_last:
+                shared[copied.number] = copied
+            elif copied is not None:
                 self.records.append(copied)
             if ends_piece(index):
                 yield
+        # The source has copied these late, but they had arrived before its first turn (CN-10).
+        self.records[:0] = (shared[number] for number in sorted(shared))
         self._move_last_turn()
         return self
 

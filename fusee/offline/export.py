@@ -17,7 +17,7 @@ import msgspec
 
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.encryption.stored_keys import item_groups, key_ids_of
-from fusee.engine.ops.continue_as_new import missing_signals, signals_in
+from fusee.engine.ops.inherited_signals import lacks_signals
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.runs.run_table import CLOCK_ID, ENCRYPTION_MARKER, RunTable
 from fusee.log.superblock import Origin
@@ -127,9 +127,9 @@ class _Decrypter:
 
 
 def _standing_alone(table: RunTable) -> Iterator[RunState | FinishedRun]:
-    """Yield all runs except those that have not begun and still need their predecessor (CN-3)."""
+    """Yield all runs except the open ones that still need earlier runs for signals (CN-3)."""
     for run in table.all():
-        if not (isinstance(run, RunState) and missing_signals(table, run, signals_in(run)[0])):
+        if run.closed_status is not None or not lacks_signals(run):
             yield run
 
 

@@ -11,6 +11,7 @@ only a `Completed` record with `delivered` set. The rules are in docs/internals/
 """
 
 import uuid
+from collections.abc import Iterable
 from enum import IntEnum
 from functools import reduce
 from typing import Annotated, Any, ClassVar, Literal, get_args
@@ -348,11 +349,22 @@ class Described(Record, frozen=True, tag=10):
         return msgspec.json.encode({n: a and a.shown for n, a in self.changes.items()}).decode()
 
 
+class SharedSignals(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Where the signals are that a run has inherited without copying them (CN-10)."""
+
+    runs: int
+    """How many of the runs before it have them, or say which of them were read."""
+    last: int
+    """The highest of their numbers, which they keep. The run's own signals have higher ones."""
+    names: tuple[tuple[str, int], ...]
+    """Their names, each with a count."""
+
+
 class Continues(Record, frozen=True, tag=11):
     """The run continues the previous run of its ID. Follows `Started` in the same group.
 
     `unread` counts the signals that the previous run left unread. They follow as `SignalReceived`
-    records, numbered from 1, before the code runs (CN-2).
+    records, numbered from 1, before the code runs (CN-2), unless they are `shared`.
     """
 
     at_us: int
@@ -368,6 +380,29 @@ class Continues(Record, frozen=True, tag=11):
     """Streams, each with an offset that no entry exceeds (IT-12). From level 6 on (K-4)."""
     older: int = 0
     """How many of the unread signals come from runs below level 7 (SG-11). From that level on."""
+    shared: SharedSignals | None = None
+    """From level 9 on."""
+
+    @property
+    def has_part_of_known(self) -> bool:
+        """Whether `known` has only what the previous run has read; see `SignalsKnown`."""
+        return self.shared is not None and self.shared.runs > 1
+
+    def needed_runs(self, ordinal: int) -> range:
+        """Return the earlier runs that have the signals which the run `ordinal` inherits."""
+        return range(ordinal - (self.shared.runs if self.shared else bool(self.unread)), ordinal)
+
+    def uncopied_count(self, received: Iterable[int]) -> int:
+        """Return how many inherited signals a journal lacks that has those of these numbers."""
+        last = self.shared.last if self.shared else self.unread
+        return last and self.unread - sum(number <= last for number in received)
+
+
+class SignalsKnown(Record, frozen=True, tag=111):
+    """All of `Continues.known`, for a run that stops sharing signals (CN-10). From level 9 on."""
+
+    known: bytes
+    at_us: int
 
 
 class UpdateRequested(Record, frozen=True, tag=24):
@@ -1212,6 +1247,7 @@ AnyRecord = (
     | UpdateRequested
     | UpdateRefused
     | UpdatesKnown
+    | SignalsKnown
     | Patched
     | ValueRead
     | BuildChanged

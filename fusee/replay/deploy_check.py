@@ -29,6 +29,7 @@ from fusee.base.errors import FuseeError, RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.encryption.policy import hold_text_without_data
+from fusee.engine.ops.inherited_signals import lacks_signals
 from fusee.engine.program import detailed
 from fusee.engine.runs.reserved_ids import is_schedule
 from fusee.engine.runs.run_index import NothingStored, StoredRun
@@ -70,7 +71,7 @@ class RunSource(Protocol):
 
 
 class _Copies(NothingStored):
-    """The index of a table that has only the run that is replayed, and perhaps its predecessor."""
+    """The index of a table that has only the run that is replayed, and perhaps earlier ones."""
 
     def __init__(self, run: StoredRun) -> None:
         self.runs = [run]
@@ -371,9 +372,9 @@ class DeployCheck:
         table.codec = self._codec
         run = table.find(*key)
         assert isinstance(run, RunState), "it is open"
-        # Its predecessor may have signals that it has not copied yet (CN-2).
-        if run.continues is not None and run.continues.unread:
-            copies.runs += filter(None, [await source.read((key[0], key[1] - 1))])
+        if run.continues is not None and lacks_signals(run):
+            for ordinal in run.continues.needed_runs(run.ordinal):  # They have the rest (CN-3).
+                copies.runs += filter(None, [await source.read((key[0], ordinal))])
         return table, run
 
     def _conclude(self, verdict: DeployVerdict) -> None:

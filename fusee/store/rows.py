@@ -28,6 +28,7 @@ from fusee.engine.projection.fold import (
     paced,
 )
 from fusee.engine.projection.retention import GoneRow, RememberingRow, shared_form
+from fusee.record.kinds import Status
 from fusee.store.compression import ChunkCompressor, join_chunks
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
@@ -71,11 +72,16 @@ _EXPIRING = (
     f"AND {_EXPIRY} > ? "
     # Keep a run whose outbox has messages (OB-4).
     "AND +awake = 0 "
-    # Keep a run until its successor has inherited its data (RS-11), and while the successor keeps
-    # its items (IT-11). The unary plus makes SQLite use the index by ID, and not scan open runs.
+    # Keep a run while its successor keeps its items (IT-11).
     "AND NOT EXISTS (SELECT 1 FROM runs AS next "
     "WHERE next.id = runs.id AND next.ordinal = runs.ordinal + 1 "
-    f"AND (+next.status = 0 AND next.inherits = 1 OR next.inherits = {KEEPS_ITEMS})) "
+    f"AND next.inherits = {KEEPS_ITEMS}) "
+    # Keep it until an open run has inherited its data (RS-11), perhaps through runs that only
+    # shared it (CN-10). The unary plus makes SQLite use the index by ID, and not scan open runs.
+    "AND NOT coalesce((SELECT next.status = 0 AND next.inherits = 1 FROM runs AS next "
+    "WHERE next.id = runs.id AND next.ordinal > runs.ordinal "
+    f"AND (+next.status != {Status.CONTINUED:d} OR next.inherits != 1) "
+    "ORDER BY next.ordinal LIMIT 1), 0) "
     f"ORDER BY {_EXPIRY}, number LIMIT ?"
 )
 _READ_EXPIRED = f"SELECT json_group_array(json_array({_RUN}, checksum)) FROM ({_EXPIRING}) AS runs"

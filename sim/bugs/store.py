@@ -247,6 +247,15 @@ BUGS = (
         scenario="runs_with_messages_are_kept",
     ),
     Bug(
+        name="store_deletes_what_is_shared",
+        description="An old run is deleted although an open run shares its signals through other runs (CN-10).",
+        module="fusee.store.rows",
+        fragment="OR next.inherits != 1)",
+        instead="OR 1)",
+        level="store",
+        scenario="what_runs_share_is_kept",
+    ),
+    Bug(
         name="store_deletes_what_is_inherited",
         description="An old run is deleted before the run that continues it has its unread signals.",
         module="fusee.store.rows",

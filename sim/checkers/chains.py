@@ -57,8 +57,10 @@ def broken_chains(facts: Facts) -> Iterator[str]:
         if not any(key in facts.scheduled for key in calls):
             continue  # Its code may not have started, so inherited signals may still be pending.
         workflow_id, _, ordinal = run.rpartition("/")
-        left = facts.unread(f"{workflow_id}/{int(ordinal) - 1}", continues.unseen)
-        has = [facts.signal_ids[run].get(n) for n in range(1, continues.unread + 1)]
+        unread = facts.unread(f"{workflow_id}/{int(ordinal) - 1}", continues.unseen)
+        left = [signal.signal_id for signal in unread]
+        last = continues.shared.last if continues.shared else continues.unread
+        has = [one.signal_id for n, one in sorted(facts.received[run].items()) if n <= last]
         if has != left:
             yield f"{run} began with the signals {has}, and the run before had left {left}"
 

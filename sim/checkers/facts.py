@@ -64,6 +64,7 @@ from fusee.record.kinds import (
     Stalled,
     Started,
 )
+from sim.checkers.shared_signals import SharedSignals
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -132,7 +133,7 @@ class Facts:
         self.resets: dict[str, Reset] = {}
         self.builds: dict[str, list[str | None]] = defaultdict(lambda: [None])
         """The build of each run: unknown at its start, and then after each change."""
-        self.signal_ids: dict[str, dict[int, str]] = defaultdict(dict)
+        self.received: dict[str, dict[int, SignalReceived]] = defaultdict(dict)
         """The signals of each run by number."""
         self._unread: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
         """Run -> name -> numbers of signals that no wait has been given, oldest first."""
@@ -146,6 +147,7 @@ class Facts:
         """Whether the encryption marker is in the current batch or an earlier one."""
         self.batch_count = 0
         self.record_count = 0
+        self._shared = SharedSignals(self)
         self.batches: list[list[tuple[str, AnyRecord]]] = []
         """The records of each batch, with their runs."""
         self.group_ends: set[tuple[int, int]] = set()
@@ -177,7 +179,9 @@ class Facts:
                     self.sending.add(run)
                 elif group.marks == OUTBOX:
                     self.sending.discard(run)
-                for record in self._decode(run, group):
+                records = self._decode(run, group)
+                self._journal_lengths[run] += 0 if group.marks & ITEMS else len(records)
+                for record in self._shared.unshared(run, records):
                     if (type(record) is ItemsWritten) != bool(group.marks & ITEMS):
                         self.contradictions.append(f"{run}: {record!r} has marks {group.marks}")
                     if type(record) is ItemsWritten:
@@ -188,7 +192,6 @@ class Facts:
                     if isinstance(record, Started):
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
-                    self._journal_lengths[run] += not isinstance(record, ItemsWritten)
                 self.group_ends.add((self.batch_count, len(self.batches[-1])))
 
     def _decode(self, run: str, group: Group) -> list[AnyRecord]:
@@ -242,7 +245,7 @@ class Facts:
             case SignalReceived():
                 self._once(self.signals, (run, record.signal_id), record.payload)
                 self._names[run, record.number] = record.name
-                self.signal_ids[run][record.number] = record.signal_id
+                self.received[run][record.number] = record
                 insort(self._unread[run][record.name], record.number)
             case Closed():
                 self._once(self.closed, run, record)
@@ -347,11 +350,11 @@ class Facts:
             self.contradictions.append(f"{run}: signal {number} was read before {unread[0]}")
         unread.remove(number)
 
-    def unread(self, run: str, unseen: tuple[int, ...] = ()) -> list[str]:
-        """Return the ids of the signals that no wait was given, and of `unseen`, oldest first."""
+    def unread(self, run: str, unseen: tuple[int, ...] = ()) -> list[SignalReceived]:
+        """Return the signals that no wait was given, and those of `unseen`, oldest first."""
         queues = (*self._unread[run].values(), unseen)
         numbers = sorted(number for queue in queues for number in queue)
-        return [self.signal_ids[run][number] for number in numbers]
+        return [self.received[run][number] for number in numbers]
 
     def _deletes(self, run: str) -> None:
         if run not in self.closed:

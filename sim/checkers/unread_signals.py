@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.engine.ops.inherited_signals import missing_signals
 from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import Completed, Outcome, SignalReceived
 from sim.checkers.comparison import Comparison
@@ -31,6 +32,7 @@ def misread_signals(core: Core) -> Comparison:
                     received.add(record.number)
                 elif isinstance(record, Completed) and record.outcome == Outcome.SIGNAL:
                     consumed.add(record.number)
+        received |= {signal.number for signal in missing_signals(core.table, run, received)}
         unread = {signal.number for queue in run.signals.unread.values() for signal in queue}
         compared.count += bool(received)
         if unread != received - consumed:

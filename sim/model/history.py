@@ -166,7 +166,9 @@ class _Translator:
                 yield events.Signalled(*head, record.signal_id, record.name, signal.value)
             case kinds.Closed():
                 yield self._closed(head, record)
-            case kinds.Parked() | kinds.Finishing() | kinds.Continues() | kinds.UpdatesKnown():
+            case kinds.Continues():
+                self._starts[head[0]].shares_signals = record.shared is not None
+            case kinds.Parked() | kinds.Finishing() | kinds.UpdatesKnown() | kinds.SignalsKnown():
                 pass
             case _:
                 raise AssertionError(f"the model has no event for {record}")

@@ -78,6 +78,12 @@ class ExpectedRun:
     """The run that continues this one and lacks something of it."""
 
     @property
+    def is_inherited(self) -> bool:
+        """Whether an open run lacks something of it, perhaps through runs that lack it too."""
+        heir = self.heir
+        return heir is not None and (not heir.closed_us or heir.is_inherited)
+
+    @property
     def journal(self) -> bytes:
         """All turns, as the engine keeps them."""
         return encode_journal(self.groups)
@@ -196,7 +202,7 @@ class RunLog:
         known = self.runs.get((workflow_id, ordinal))
         if known is None:
             return ordinal <= self.ordinals.get(workflow_id, 0)
-        return bool(known.closed_us) and (known.heir is None or bool(known.heir.closed_us))
+        return bool(known.closed_us) and not known.is_inherited
 
     def delete(self, workflow_id: str, ordinal: int, *, is_successor: bool = False) -> None:
         """Delete a run, perhaps once more: an engine may not know yet what a mark has deleted."""
@@ -251,7 +257,7 @@ class RunLog:
             self.seal()
         for key, known in list(self.runs.items()):
             is_over = known.closed_us + known.retention_s * 1_000_000 <= self.now_us
-            is_needed = known.is_sending or (known.heir is not None and not known.heir.closed_us)
+            is_needed = known.is_sending or known.is_inherited
             if known.closed_us and known.retention_s and is_over and not is_needed:
                 del self.runs[key]
         return self.seal(BatchKind.CHECKPOINT_MARK)

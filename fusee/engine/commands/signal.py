@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from fusee.engine.commands.repeats import difference_in
 from fusee.engine.encryption.policy import unreadable_error
-from fusee.engine.ops.continue_as_new import signals_in, was_read_before
+from fusee.engine.ops.inherited_signals import signals_in
+from fusee.engine.ops.known_signals import known_signals, was_read_before
 from fusee.engine.ops.wait import check_readable, next_signal, offer, signals_of
 from fusee.engine.runs.lookup import CommandRefusal, check_not_replaced, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
@@ -76,13 +77,9 @@ def signal(
             raise
         return SignalAccepted(ticket_of(core, ended), past)
     check_not_schedule(core, run, "signal")
-    if (
-        core.encryption.encrypts
-        and run.continues is not None
-        and type(run.continues.known) is Unreadable
-    ):
+    if core.encryption.encrypts and type(known := known_signals(core.table, run)) is Unreadable:
         # The signal might repeat one that an earlier run of the chain has read.
-        raise CommandRefusal(unreadable_error(run, run.continues.known), run.last_ticket)
+        raise CommandRefusal(unreadable_error(run, known), run.last_ticket)
     past = compare_with_received(core, run, signal_id, name, payload)
     if past is not None:
         return SignalAccepted(run.last_ticket, past)
@@ -123,7 +120,8 @@ def compare_with_received(
         received = signals_in(run)[0].values()
         first = next((signal for signal in received if signal.signal_id == signal_id), None)
     if first is None:
-        if (is_same := was_read_before(run, signal_id, name, payload)) is None:
+        known = known_signals(core.table, run) if run.ordinal > 1 else b""
+        if (is_same := was_read_before(known, signal_id, name, payload)) is None:
             return None
         return Difference.NONE if is_same else Difference.OTHER
     if first.name != name:

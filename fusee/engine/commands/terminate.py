@@ -8,10 +8,14 @@ loaded, parked, held, paused or delayed. To close a run under the same ticket as
     finish_termination(core, run)
 """
 
+from contextlib import suppress
+
 from fusee.base.language import is_host, worded
 from fusee.engine.encryption.policy import check_readable
+from fusee.engine.ops.inherited_signals import end_sharing
 from fusee.engine.runs.control import state_of
 from fusee.engine.runs.next_start import begin_next_run
+from fusee.engine.runs.run_index import IndexMiss
 from fusee.engine.turns.inbox import record_inbox
 from fusee.engine.turns.runner import closed
 from fusee.record.group import CLOSES
@@ -76,6 +80,8 @@ def begin_termination(
     The caller must append the group and call `finish_termination` before any turn runs.
     `request_id` is recorded so that a client's retry is recognized.
     """
+    with suppress(IndexMiss):  # A caller that can wait for the server has called this already.
+        end_sharing(core, run)  # A reset gets the signals from this journal.
     record_inbox(core, run)  # The journal should show the steps that have finished.
     now_us = core.log.now_us()
     records: list[AnyRecord] = [Closed(status, now_us, reason=reason)]

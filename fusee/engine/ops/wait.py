@@ -7,12 +7,14 @@ from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import Backlogged, DecodeError, PayloadMismatch
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
-from fusee.engine.ops.continue_as_new import missing_signals, read_signals, withheld_text
+from fusee.engine.ops.continue_as_new import withheld_text
 from fusee.engine.ops.handler import OpHandler
+from fusee.engine.ops.inherited_signals import missing_signals, read_signals
 from fusee.engine.program import OpResult, PendingOp, Program, SignalReader, Wait
 from fusee.engine.runs.lifecycle import hold_for
 from fusee.engine.runs.lookup import CommandRefusal
-from fusee.engine.runs.run_state import RunState, Signals
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.signals import Signals
 from fusee.engine.runs.update_index import UPDATE_TURN
 from fusee.engine.turns.inbox import drop_from_inbox
 from fusee.record.kinds import SCHEDULED_HANDLED, OpKind, Outcome, SignalReceived

@@ -342,7 +342,7 @@ def describe_history(
     """Return the description of a run whose records are decoded already, and in real time."""
     started = history.started
     held = run.held if isinstance(run, RunState) else None
-    unread: dict[str, int] = {}
+    unread = dict(history.uncopied)
     for signal in history.unread():
         unread[signal.name] = unread.get(signal.name, 0) + 1
     closed = history.closed

@@ -7,7 +7,8 @@ client sends it, the usual cause is a misspelt name or a value of the wrong type
 from fusee.base.durations import instant
 from fusee.base.language import is_host
 from fusee.engine.reports.describe import PendingOperation, RunInfo, UnreadSignal, status_word
-from fusee.engine.runs.run_state import FinishedRun, RunState, Signals
+from fusee.engine.runs.run_state import FinishedRun, RunState
+from fusee.engine.runs.signals import Signals
 lazy from fusee.base.clock_corrections import ClockCorrections
 lazy from fusee.engine.program import Program, SignalReader
 lazy from fusee.record.kinds import SignalReceived

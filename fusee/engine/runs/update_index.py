@@ -16,6 +16,7 @@ from fusee.record.kinds import (
     AnyRecord,
     Closed,
     Completed,
+    Continues,
     OpKind,
     Outcome,
     Scheduled,
@@ -169,7 +170,9 @@ class UpdateIndex:
             )
             self.waiting[record.update_id].signals_before = self._signal_count
         elif type(record) is SignalReceived:
-            self._signal_count = record.number
+            self._signal_count = max(self._signal_count, record.number)
+        elif type(record) is Continues and record.shared is not None:
+            self._signal_count = record.shared.last
         elif type(record) is UpdateRefused:
             entry = self.waiting.pop(record.update_id, None)
             if entry is not None:

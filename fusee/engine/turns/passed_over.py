@@ -7,7 +7,8 @@ accept such keys.
 
 from fusee.record.kinds import OpKind, Outcome, Scheduled
 lazy from fusee.engine.program import Program
-lazy from fusee.engine.runs.run_state import RunState, Signals
+lazy from fusee.engine.runs.run_state import RunState
+lazy from fusee.engine.runs.signals import Signals
 lazy from fusee.journal.history import History
 
 

@@ -43,6 +43,7 @@ ENCRYPTED = frozenset(
         "Scheduled.input",
         "SignalReceived.payload",
         "SignalReceived.reason",
+        "SignalsKnown.known",
         "Started.input",
         "StartedWithHeaders.headers",
         "StartedWithHeaders.input",

@@ -16,6 +16,7 @@ from sim.cluster.operator_errors import MISHAPS
 from sim.cluster.starvation import STARVE
 from sim.levels import cluster
 from sim.model import workload
+from sim.model.sharing import sharing_of
 from sim.model.upgrade import Upgrade
 
 if TYPE_CHECKING:
@@ -88,6 +89,7 @@ class Seed(cluster.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     lived = Seed(seed, options or Options())
-    outcome = lived.run()
+    with sharing_of(seed):
+        outcome = lived.run()
     lived.group.dismantle()
     return lived.workload.with_coverage(outcome)

@@ -9,6 +9,7 @@ from sim.levels import server
 from sim.levels.model import group as model_group
 from sim.levels.server import Options
 from sim.model import workload
+from sim.model.sharing import sharing_of
 from sim.model.upgrade import Upgrade
 
 if TYPE_CHECKING:
@@ -57,4 +58,5 @@ class Seed(server.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     lived = Seed(seed, options or Options())
-    return lived.workload.with_coverage(lived.run())
+    with sharing_of(seed):
+        return lived.workload.with_coverage(lived.run())

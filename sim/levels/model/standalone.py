@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import full
 from sim.model import workload
+from sim.model.sharing import sharing_of
 from sim.model.upgrade import Upgrade
 
 if TYPE_CHECKING:
@@ -77,6 +78,7 @@ class Seed(full.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     lived = Seed(seed, options or Options())
-    outcome = lived.run()
+    with sharing_of(seed):
+        outcome = lived.run()
     lived.world.dismantle()
     return lived.workload.with_coverage(outcome)

@@ -67,6 +67,7 @@ class Started(Event):
     first_program: Any = field(default=None, repr=False)
     """The input of the start itself. `program` differs if a debounced start has replaced it."""
     parent_position: int = field(default=0, repr=False)
+    shares_signals: bool = field(default=False, repr=False)
 
     @property
     def name(self) -> str:

@@ -237,6 +237,8 @@ class ReplyChecker:
             yield Result(error="ResetRefused")
         if source.status_at(index) == "running" and _is_unsettled(source, to, index):
             yield Result(error="ResetRefused")
+        if source.started.shares_signals and request.options["reapply"] != "none":
+            yield Result(error="ResetRefused")  # It may not have copied them yet (CN-10).
         if not request.options["repeat_effects"]:
             yield Result(error="ResetNotConfirmed")
 
