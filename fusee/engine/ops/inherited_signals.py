@@ -97,8 +97,16 @@ def inherit(core: Core, run: RunState, received: Collection[int]) -> bool:
     return bool(missing)
 
 
-def copy_read(core: Core, run: RunState, signals: Signals, sharing: Sharing) -> None:
-    """Copy the shared signals that the code has got, so that a replay needs no other journal."""
+def copy_read(
+    core: Core, run: RunState, signals: Signals, sharing: Sharing, *, is_end: bool = False
+) -> None:
+    """Copy the shared signals that the code has got, so that a replay needs no other journal.
+
+    At the end of a chain, copy all: a retry or a reset gets them from this journal.
+    """
+    if is_end:
+        copy_shared(core, run)
+        return
     read, sharing.read_count = signals.read[sharing.read_count :], len(signals.read)
     if copies := [signal for signal in read if signal.number <= sharing.record.last]:
         sharing.uncopied_count -= len(copies)

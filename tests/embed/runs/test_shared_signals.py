@@ -41,7 +41,7 @@ async def stopped(engine, count=8, stop_at=3):
     for number in range(8):
         await send(run, number)
     await run.signal(go)
-    while (await engine.get(reader, "w").describe()).ordinal <= stop_at:  # noqa: ASYNC110
+    while (await engine.get(reader, "w").describe()).ordinal <= stop_at:
         await asyncio.sleep(0.002)
     return engine.get(reader, "w")
 
@@ -127,7 +127,9 @@ async def test_a_retry_has_the_signals_that_the_failed_run_had_not_read():
     async def checker(ctx: Context, seen: list[int]) -> list[int]:
         if not seen:
             await ctx.wait_for(go)
-        seen.append(await ctx.options(retry=Retry(attempts=1)).step(check, int(await ctx.wait_for(item))))
+        seen.append(
+            await ctx.options(retry=Retry(attempts=1)).step(check, int(await ctx.wait_for(item)))
+        )
         return seen if len(seen) == 8 else ctx.continue_as_new(seen)
 
     mended.clear()
