@@ -17,7 +17,7 @@ import msgspec
 
 from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.encryption.stored_keys import item_groups, key_ids_of
-from fusee.engine.ops.inherited_signals import lacks_signals
+from fusee.engine.runs.inherited_signals import lacks_signals
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.runs.run_table import CLOCK_ID, ENCRYPTION_MARKER, RunTable
 from fusee.log.superblock import Origin

@@ -29,8 +29,8 @@ from fusee.base.errors import FuseeError, RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.encryption.policy import hold_text_without_data
-from fusee.engine.ops.inherited_signals import lacks_signals
 from fusee.engine.program import detailed
+from fusee.engine.runs.inherited_signals import lacks_signals
 from fusee.engine.runs.reserved_ids import is_schedule
 from fusee.engine.runs.run_index import NothingStored, StoredRun
 from fusee.engine.runs.run_state import Hold, RunState

@@ -20,9 +20,9 @@ from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.encryption.policy import KEY_MISSING
-from fusee.engine.ops.inherited_signals import read_signals
 from fusee.engine.program import DetailedReason, Program, detailed
 from fusee.engine.reports.list_types import NO_CODE
+from fusee.engine.runs.inherited_signals import read_signals
 from fusee.engine.runs.lifecycle import unload
 from fusee.engine.runs.run_state import FinishedRun, Hold, RunState, records_of
 from fusee.engine.scheduler import RunScheduler

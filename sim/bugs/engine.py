@@ -297,7 +297,7 @@ BUGS = (
     Bug(
         name="shared_signal_is_not_copied",
         description="A run reads a signal that it shares, and its journal lacks that signal (CN-10).",
-        module="fusee.engine.ops.inherited_signals",
+        module="fusee.engine.runs.inherited_signals",
         fragment="if signal.number <= sharing.record.last]:",
         instead="if signal.number > sharing.record.last]:",
         level="model",
@@ -315,7 +315,7 @@ BUGS = (
     Bug(
         name="sharing_forgets_earlier_runs",
         description="A run that shares signals looks for them only in the run before it (CN-10).",
-        module="fusee.engine.ops.inherited_signals",
+        module="fusee.engine.runs.inherited_signals",
         fragment="SharedSignals(runs + 1, ",
         instead="SharedSignals(1, ",
         level="model",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.ops.inherited_signals import missing_signals
+from fusee.engine.runs.inherited_signals import missing_signals
 from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import Completed, Outcome, SignalReceived
 from sim.checkers.comparison import Comparison

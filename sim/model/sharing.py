@@ -3,7 +3,7 @@
 from contextlib import AbstractContextManager, nullcontext
 from unittest.mock import patch
 
-from fusee.engine.ops import inherited_signals
+from fusee.engine.runs import inherited_signals
 
 
 def sharing_of(seed: int) -> AbstractContextManager[object]:

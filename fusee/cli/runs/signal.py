@@ -62,8 +62,8 @@ def signal(
     signal when one opens it. With --query, omit the ID: the signal goes to every running run that
     matches.
 
-    A signal that the run is not waiting for, or whose value has the wrong type, stays buffered; a
-    warning then names what the run waits for.
+    A signal that the run is not waiting for stays buffered; a warning then names what the run waits
+    for. A value of the wrong type is refused if the run is waiting for that signal.
 
     The value's type is checked only if a process with the workflow's code has the directory open.
     With --query, it is checked only for the first run.

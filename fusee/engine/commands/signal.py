@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from fusee.engine.commands.repeats import difference_in
 from fusee.engine.encryption.policy import unreadable_error
-from fusee.engine.ops.inherited_signals import signals_in
-from fusee.engine.ops.known_signals import known_signals, was_read_before
 from fusee.engine.ops.wait import check_readable, next_signal, offer, signals_of
+from fusee.engine.runs.inherited_signals import signals_in
+from fusee.engine.runs.known_signals import known_signals, was_read_before
 from fusee.engine.runs.lookup import CommandRefusal, check_not_replaced, find_open, ticket_of
 from fusee.engine.runs.reserved_ids import check_not_schedule
 from fusee.engine.runs.run_state import FinishedRun, RunState

@@ -12,8 +12,8 @@ from contextlib import suppress
 
 from fusee.base.language import is_host, worded
 from fusee.engine.encryption.policy import check_readable
-from fusee.engine.ops.inherited_signals import end_sharing
 from fusee.engine.runs.control import state_of
+from fusee.engine.runs.inherited_signals import end_sharing
 from fusee.engine.runs.next_start import begin_next_run
 from fusee.engine.runs.run_index import IndexMiss
 from fusee.engine.turns.inbox import record_inbox

@@ -9,8 +9,8 @@ from fusee.base.errors import Backlogged, DecodeError, PayloadMismatch
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.ops.continue_as_new import withheld_text
 from fusee.engine.ops.handler import OpHandler
-from fusee.engine.ops.inherited_signals import missing_signals, read_signals
 from fusee.engine.program import OpResult, PendingOp, Program, SignalReader, Wait
+from fusee.engine.runs.inherited_signals import missing_signals, read_signals
 from fusee.engine.runs.lifecycle import hold_for
 from fusee.engine.runs.lookup import CommandRefusal
 from fusee.engine.runs.run_state import RunState

@@ -15,7 +15,7 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 from fusee.base.limits import BATCH_CLOSE_BYTES, KIB
-from fusee.engine.ops.known_signals import known_signals
+from fusee.engine.runs.known_signals import known_signals
 from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.engine.runs.signals import Sharing, Signals
 from fusee.engine.turns.passed_over import inherited_from_older_runs
