@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>invalid.fusee</groupId>
   <artifactId>fusee</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Fusee</name>
   <description>Durable workflows in Java.</description>
   <url>https://fusee.invalid/repository</url>

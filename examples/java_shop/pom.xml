@@ -12,7 +12,7 @@
     <dependency>
       <groupId>invalid.fusee</groupId>
       <artifactId>fusee-spring-boot-starter</artifactId>
-      <version>0.6.0</version>
+      <version>0.7.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

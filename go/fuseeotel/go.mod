@@ -3,7 +3,7 @@ module fusee.invalid/fusee/fuseeotel
 go 1.27
 
 require (
-	fusee.invalid/fusee v0.6.0
+	fusee.invalid/fusee v0.7.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/trace v1.48.0
 )

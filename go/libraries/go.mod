@@ -7,7 +7,7 @@ replace fusee.invalid/fusee => ../
 replace fusee.invalid/fusee/fuseeproto => ../fuseeproto
 
 require (
-	fusee.invalid/fusee v0.6.0
+	fusee.invalid/fusee v0.7.0
 	fusee.invalid/fusee/fuseeproto v0.0.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/stripe/stripe-go/v85 v85.2.0

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>invalid.fusee</groupId>
   <artifactId>fusee-spring-boot-starter</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Fusee Spring Boot starter</name>
   <description>Runs a Fusee engine in a Spring Boot application.</description>
   <url>https://fusee.invalid/repository</url>

@@ -20,7 +20,7 @@
     <dependency>
       <groupId>invalid.fusee</groupId>
       <artifactId>fusee</artifactId>
-      <version>0.6.0</version>
+      <version>0.7.0</version>
     </dependency>
     <dependency>
       <groupId>ch.qos.logback</groupId>
