@@ -78,3 +78,43 @@ async def check_runs(directory):
         await parent.signal("go")
         info = await until(parent.describe, lambda info: info.held or info.closed_at, every_s=0.01)
         assert info.held == "diagnostic:unawaited-child"
+
+
+@fusee.workflow
+async def reader(ctx: fusee.Context, seen: str) -> str:
+    if len(seen) in (0, 3):
+        await ctx.wait_for("go")
+    seen += (await ctx.wait_for("word"))[0]
+    return seen if len(seen) == 7 else ctx.continue_as_new(seen)
+
+
+async def send_words(run, letters):
+    for letter in letters:
+        await run.signal("word", letter * 40_000, signal_id=letter)
+
+
+async def record_backlogs(directory):
+    """Leave two runs that share signals with three earlier ones. The paused one has its copies."""
+    async with fusee.Engine.open(directory, workflows=[reader]) as engine:
+        for name in ("sharing", "paused"):
+            await send_words(await engine.start(reader, name, ""), "abcdef")
+            await engine.get(reader, name).signal("go")
+            await until(lambda name=name: engine.get(reader, name).describe(), _is_fourth)
+        await engine.get(reader, "paused").pause()
+
+
+def _is_fourth(info):
+    return info.ordinal == 4 and info.pending
+
+
+async def check_backlogs(directory):
+    async with fusee.Engine.open(directory, workflows=[reader]) as engine:
+        for name in ("sharing", "paused"):
+            run = engine.get(reader, name)
+            await send_words(run, "acg")
+            await run.resume()
+            await run.signal("go")
+            assert await run.result() == "abcdefg"
+
+
+RECORDERS = {"level-9": record_runs, "backlogs-9": record_backlogs}

@@ -76,7 +76,7 @@ CLOSED = (
     "hosted-6",
     "encrypted-7",
     *level_8_runs.RECORDERS,
-    "level-9",
+    *level_9_runs.RECORDERS,
 )
 KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
@@ -169,8 +169,8 @@ async def write(kind, place):
     if kind in level_8_runs.RECORDERS:
         await level_8_runs.RECORDERS[kind](place / kind)
         return
-    if kind == "level-9":
-        await level_9_runs.record_runs(place / kind)
+    if kind in level_9_runs.RECORDERS:
+        await level_9_runs.RECORDERS[kind](place / kind)
         return
     if kind == "server-5":
         async with Server.open(place / kind):

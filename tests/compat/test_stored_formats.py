@@ -250,6 +250,12 @@ async def test_the_runs_of_level_9_keep_their_meaning(stored):
     await level_9_runs.check_runs(stored / "level-9")
 
 
+@pytest.mark.parametrize("stored", [FIXTURES / "format-9.tar.xz"], indirect=True)
+@in_loop
+async def test_runs_find_the_signals_that_they_share(stored):
+    await level_9_runs.check_backlogs(stored / "backlogs-9")
+
+
 @from_version(6)
 @pytest.mark.real
 def test_the_run_of_a_host_keeps_its_digits_and_the_fields_of_its_error(stored):
