@@ -136,7 +136,8 @@ class _Translator:
     def _other_events(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
         match record:
             case kinds.Configured():
-                yield events.Configured(*head, record.start_us, record.deadline_us, record.grace_us)
+                times_us = record.start_us, record.deadline_us, record.grace_us, record.timeout_us
+                yield events.Configured(*head, *times_us)
             case kinds.Controlled():
                 action = kinds.Action(record.action).name.lower()
                 yield events.Controlled(*head, action, record.reason, record.request_id)

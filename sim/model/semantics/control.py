@@ -47,6 +47,12 @@ class Control:
         is_late = any(0 < one.timeout_us <= at_us - one.at_us for one in joined[-1:])
         return is_late and self.needs_slot()
 
+    def move_in_queue(self, event: Queued) -> None:
+        """Follow the run's place in its queue. The time limit begins at the admission."""
+        self.places.append(event)
+        if event.stage == "admitted" and self.options and self.options.timeout_us:
+            self.options = replace(self.options, deadline_us=event.at_us + self.options.timeout_us)
+
     def move_start(self, event: Debounced) -> None:
         """Follow a debounced start that has replaced the input. The time limit moves along."""
         if (options := self.options) is not None:

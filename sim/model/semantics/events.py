@@ -143,6 +143,8 @@ class Configured(Event):
     start_us: int
     deadline_us: int
     grace_us: int
+    timeout_us: int
+    """The length of the time limit. In a queue, it counts from the admission."""
 
 
 @dataclass

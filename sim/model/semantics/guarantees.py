@@ -100,6 +100,8 @@ def _check_cleanup(run: RunModel, end: Closed, reports: Reports) -> None:
     """Cleanup that has begun ends in a cancelled run. Wherever it is cut off, the log says so."""
     unfinished = run.host.interpreter.cleanups
     has_not_begun = run.control.needs_slot() and not run.states
+    # A first turn that calls something after the cancellation is discarded (CT-16).
+    has_not_begun |= bool(run.host.pending and run.control.cancellation()) and not run.operations
     if not unfinished or end.reason == "reset" or has_not_begun:
         return
     is_forced = end.status == "terminated" or run.control.is_past_grace(end.at_us)

@@ -120,6 +120,9 @@ def is_cause(request: Request, run: RunModel, reset: Reset) -> bool:
 
 def check_deadline(source: RunModel, reset: Reset, run: RunModel, timeouts_us: set[int]) -> None:
     """A deadline is kept, unless it has passed. The limit then counts anew from the reset."""
+    options, places = run.control.options, run.control.places
+    if options and options.timeout_us and any(place.stage == "outside" for place in places):
+        return  # It waits in its queue again, and the limit counts from its admission.
     before_us, deadline_us = source.control.deadline_us, run.control.deadline_us
     time_out = source.control.first("time_out")  # The source of a fork may time out later.
     if not before_us or (

@@ -162,7 +162,7 @@ class RunModel:
 
     def _on_waiting(self, event: Queued | Debounced) -> None:
         if isinstance(event, Queued):
-            self.control.places.append(event)
+            self.control.move_in_queue(event)
         elif not event.is_next:
             has_input = self.states or self.previous or self.source
             require(not has_input, "the input is replaced, although code may have seen it")
