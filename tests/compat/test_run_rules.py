@@ -49,6 +49,7 @@ TESTS = {
     "refuses_continuing_in_updates": "embed/replay/test_old_rules.py::test_an_update_handler_may_not_continue_the_run_for_the_workflow",
     "waits_for_handler_steps": "host/test_old_rules.py::test_a_run_that_continues_waits_for_the_step_of_a_handler",
     "records_stream_ends": "embed/streams/test_retention.py::test_a_run_that_has_continued_below_level_6_may_have_written_any_stream",
+    "shares_signals": "embed/replay/test_old_rules.py::test_the_next_run_shares_a_backlog_of_signals",
     "cancels_leftover_tasks": "embed/control/test_leftover_tasks.py::test_an_older_run_cuts_a_waiting_task_off_and_is_not_held",
     "is_remembered": "embed/replay/test_old_rules.py::test_the_request_of_a_deleted_run_starts_no_other_run",
     "may_call_children": "embed/group/test_later_calls.py::test_a_refusal_at_the_end_of_the_last_turn_is_not_taken_back",

@@ -11,6 +11,7 @@ import pytest
 from fusee import Context, Every, Signal, UpdateFailed, workflow
 from fusee.record.kinds import (
     SCHEDULED_SKIPPABLE,
+    Continues,
     ErrorSeen,
     MapLimited,
     Patched,
@@ -152,6 +153,22 @@ async def test_a_thread_of_anyio_is_refused_by_name(from_3):
         await world.settle()
 
         assert ("a thread" in str(await run.describe())) == from_3
+
+
+@in_loop
+async def test_the_next_run_shares_a_backlog_of_signals(from_9):
+    @workflow
+    async def reader(ctx: Context, is_last: bool) -> int:
+        await ctx.wait_for("word" if is_last else "go")
+        return 1 if is_last else ctx.continue_as_new(True)
+
+    async with opened(reader) as world:
+        run = await world.engine.start(reader, "a", False)
+        await run.signal("word", "x" * 100_000)
+        await run.signal("go")
+        await world.finish(run.result())
+
+        assert [bool(one.shared) for one in world.records(Continues)] == [from_9]
 
 
 @in_loop
