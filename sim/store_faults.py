@@ -169,6 +169,11 @@ class StoreProcess(Process):
         feeder = self.engine.runtime.feeder
         return self.has_store_failed and feeder is not None and feeder.store.index.has_flush_failed
 
+    @property
+    def _has_closed_connection(self) -> bool:
+        feeder = self.engine.runtime.feeder
+        return feeder is not None and getattr(feeder.store._database.connection, "is_closed", False)
+
     def may_end_by(self, error: BaseException) -> bool:
         """Whether an engine may stop, or not open, for this: its files have failed it."""
         cause = error.__cause__ if isinstance(error, DirectoryRefused) else error
@@ -186,6 +191,8 @@ class StoreProcess(Process):
         return super()._start_short_job(partial(self._work_as, work, name), name)
 
     def _work_as(self, work: Callable[[], None], name: str) -> None:
+        if name == "fusee-store" and self._has_closed_connection:
+            return  # It has hung until the end. Only here do the readers close its connection.
         self._thread = name
         try:
             work()

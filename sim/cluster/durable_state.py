@@ -129,6 +129,10 @@ class DurableState:
     def completed(self, write: InFlight) -> None:
         """A write lands."""
         self._is_stale |= write.name == sb.FILE
+        if write.name == sb.FILE and self._staged:
+            # Another bracket may follow before the next `refresh`, which would miss this end.
+            superblock = read_superblock(SimDevice(self._disk))
+            self._close(superblock.log_gen if superblock else 0)
 
     def cut_off(self) -> None:
         """Its process has ended: anything may have landed that was on its way."""
