@@ -84,6 +84,10 @@ class FleetClient(Client):
         if not (is_newest_kept and ledger.facts.started[run].workflow != self._workflow.name):
             super()._stale(workflow_id, past, kind, ordinal)
 
+    def _may_refuse(self, error: BaseException | None) -> bool:
+        """While a workflow moves, its old fleet may have dropped it before the new one has it."""
+        return isinstance(error, UnknownWorkflow)
+
     async def cancel(self, workflow_id: str) -> None:
         """Cancel the newest run."""
         await self._call_once(

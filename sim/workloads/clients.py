@@ -168,12 +168,17 @@ class Client:
 
         def seen(run: Run[Any] | None, error: BaseException | None, past: StateAtCall) -> None:
             if run is None:
-                if f"{old_id}/{ordinal}" not in self._ledger.deletable:
+                is_deletable = f"{old_id}/{ordinal}" in self._ledger.deletable
+                if not is_deletable and not self._may_refuse(error):
                     self._ledger.blame(f"request {request_id} of {old_id}/{ordinal}: {error!r}")
             else:
                 self._ledger.on_started(old_id, request_id, run.ordinal or 0)
 
         await self._call(old_id, make, seen)
+
+    def _may_refuse(self, error: BaseException | None) -> bool:
+        """Return whether even a start that has taken effect may get this answer."""
+        return False
 
     async def delete(self, workflow_id: str) -> None:
         """Delete a run that has ended."""
