@@ -100,6 +100,15 @@ BUGS = (
         failure="A standalone engine starts a view only in memory, so recovery cannot tell which process wrote its frames.",
     ),
     Bug(
+        name="check_waits_for_the_next_primary",
+        description="A check waits for the answer of a next primary, which waits for that check (DC-13).",
+        module="fusee.runtime.deploy_check.replica",
+        fragment="await asyncio.wait([asking], timeout=POLL_S)",
+        instead="await asyncio.wait([asking])",
+        level="deploys",
+        scenario="a_check_outlives_its_primary",
+    ),
+    Bug(
         name="check_begins_before_catch_up",
         description="A lagging replica checks only the runs that it has already (DC-14).",
         module="fusee.runtime.deploy_check.replica",
