@@ -171,7 +171,8 @@ class StoreProcess(Process):
 
     @property
     def _has_closed_connection(self) -> bool:
-        feeder = self.engine.runtime.feeder
+        runtime = self.engine._state.runtime  # An opening that fails closes its store too.
+        feeder = None if runtime is None else runtime.feeder
         return feeder is not None and getattr(feeder.store._database.connection, "is_closed", False)
 
     def may_end_by(self, error: BaseException) -> bool:

@@ -24,6 +24,7 @@ from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.roles import Roles, undo_groups
+from fusee.engine.runs import inherited_signals
 from fusee.engine.runs.lookup import CommandRefusal, find_open
 from fusee.engine.runs.run_table import DamagedTable, RunTable
 from fusee.engine.scheduler import RunScheduler
@@ -189,7 +190,7 @@ def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
     assert "has not taken over yet" in str(refused.value.error)
 
     heir = find_open(core, "a", None)
-    while continue_as_new.inherit(core, heir, continue_as_new.signals_in(heir)[0]):
+    while inherited_signals.inherit(core, heir, inherited_signals.signals_in(heir)[0]):
         pass
     assert delete.delete(core, "a", 1)[0].was_there
 

@@ -35,15 +35,19 @@ async def send(run, number, size=30_000):
     await run.signal(item, f"{number:{size}}", signal_id=f"s{number}")
 
 
-async def stopped(engine, count=8, stop_at=3):
-    """Return a chain whose open run shares signals with three earlier runs."""
+async def start_with_backlog(engine, count, stop_at):
     run = await engine.start(reader, "w", [], count, stop_at)
     for number in range(8):
         await send(run, number)
     await run.signal(go)
-    while (await engine.get(reader, "w").describe()).ordinal <= stop_at:
-        await asyncio.sleep(0.002)
-    return engine.get(reader, "w")
+
+
+async def stopped(engine, count=8, stop_at=3):
+    """Return a chain whose open run shares signals with three earlier runs."""
+    await start_with_backlog(engine, count, stop_at)
+    run = engine.get(reader, "w")
+    await until(run.describe, lambda newest: newest.ordinal > stop_at, every_s=0.002)
+    return run
 
 
 @pytest.mark.parametrize("count", [400, 4_000])
@@ -175,7 +179,7 @@ async def test_earlier_runs_can_be_deleted_and_a_copy_of_the_disk_goes_on(tmp_pa
 
 def test_a_parked_run_lets_the_earlier_ones_expire_and_still_knows_what_they_have_read():
     async def scenario(sim):
-        run = await stopped(sim.engine, count=9)
+        await start_with_backlog(sim.engine, count=9, stop_at=3)
         await sim.advance("400d")
         await sim.restart()
         assert [row.ordinal async for row in sim.engine.runs()] == [4]
