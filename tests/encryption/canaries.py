@@ -47,12 +47,13 @@ tokens: dict[str, str] = {}
 
 
 def canary(name: str) -> str:
-    return f"canary<{name}>"
+    """The end is long, because a page of SQLite may cut the name before any byte."""
+    return f"canary<{name}>end"
 
 
 def canaries_in(data: bytes | str) -> set[str]:
     text = data if isinstance(data, str) else data.decode("latin-1")
-    return set(re.findall(r"canary<([a-z-]+)>", text))
+    return set(re.findall(r"canary<([a-z-]+)>end", text))
 
 
 def canaries_in_files(directory) -> set[str]:
