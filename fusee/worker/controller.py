@@ -62,7 +62,9 @@ class WorkerController:
         handlers.register()
         with_runs = handlers.with_runs
         router_class = WorkerRouter if hello.takes_shards else ClientRouter
-        self.router = router = router_class(local, link, parts.loop, self._check_usable)
+        self.router = router = router_class(
+            local, link, parts.loop, self._check_usable, self._may_declare_soon
+        )
         local.use_router(router)
         self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
@@ -219,6 +221,10 @@ class WorkerController:
             self._is_declared = True
             self._queues.declare()
             self._permits.begin_session()
+            self.router.retry_waiting()
+
+    def _may_declare_soon(self) -> bool:
+        return self._check is not None and self._check.is_checking and not self._is_declared
 
     def on_message(self, message: messages.ToWorker) -> None:
         """See `SessionListener.on_message`."""

@@ -40,6 +40,11 @@ class WorkerCheck:
         """Whether the worker may get work although others could take it."""
         return not self._check.verdict.rank
 
+    @property
+    def is_checking(self) -> bool:
+        """Whether there is no verdict yet."""
+        return self._check.verdict.state is DeployState.CHECKING
+
     def begin_session(self) -> None:
         """Report the verdict, and go on checking. Call it before the first heartbeat."""
         self._has_had_session = True

@@ -33,6 +33,8 @@ from fusee.base.errors import (
     NoQuorum,
     OutcomeUnknown,
     PayloadTooLarge,
+    UnknownLimit,
+    UnknownQueue,
     UnknownWorkflow,
 )
 from fusee.base.limits import (
@@ -94,8 +96,11 @@ class WorkerRouter(RetryingCaller):
         link: ServerLink,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
+        may_declare_soon: Callable[[], bool],
     ) -> None:
+        """`may_declare_soon` tells whether the code's queues and limits wait for a verdict."""
         super().__init__(local, loop, check_usable)
+        self._may_declare_soon = may_declare_soon
         self._link = link
         self._pending: PendingCalls[bytes] = PendingCalls(
             loop, lambda _, number: link.send(Forget(number))
@@ -161,7 +166,7 @@ class WorkerRouter(RetryingCaller):
             reply = value_of(await send(replace(reading, is_stored=True)))
             return cast("T", opened(reading.result_of(reply), core.table, reading))
         if workflow_id is None and code is None:  # These are for the server, and have no user data.
-            return request.result_of(value_of(await send(request)))
+            return await self._ask_server(request, send)
         try:
             return request.result_of(await forward(core, request, send))
         except _Returned as returned:
@@ -176,6 +181,17 @@ class WorkerRouter(RetryingCaller):
             if core.table.codec.cipher is None or not (retry.is_vacant and is_for_server):
                 raise
         return request.result_of(await _send_without_key(request, send))
+
+    async def _ask_server[T](self, request: Request[T], send: Send) -> T:
+        """An unknown queue or limit may be one that this worker is about to declare (DC-10)."""
+        is_early = self._may_declare_soon()
+        try:
+            return request.result_of(value_of(await send(request)))
+        except UnknownQueue, UnknownLimit:
+            if not is_early:
+                raise
+        self._retry_text = "this worker declares its queues and limits after its deploy check"
+        raise RequestLost(may_have_begun=False)
 
     async def _forward_all(self, requests: list[OutcomesRequest], until_s: float | None) -> None:
         """Send requests side by side, so that a fleet without workers delays no other."""

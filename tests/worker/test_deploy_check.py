@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+
+import pytest
+
 import fusee
 from fusee.admin.health.checks import ProbeOptions, passes
 from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
@@ -15,6 +19,12 @@ from tests.support.waiting import until
 from tests.worker.deployment import deployed, in_time, pass_time, shards_of
 
 KEY = bytes(range(32))
+calls = fusee.Limit("calls", 1)
+
+
+@fusee.workflow(queue=fusee.Queue("new", concurrency=1))
+async def limited(ctx: fusee.Context) -> None:
+    await ctx.options(limit=calls).step(asyncio.sleep, 0)
 
 
 async def soon(claim):
@@ -168,6 +178,20 @@ async def test_a_failed_worker_changes_no_version_or_queue_and_passes_when_its_r
             await in_time(old.get(first, name).signal("paid"))
         await soon(lambda: state_of(new) is DeployState.PASSED and shards_of(new))
         assert [one.name for one in await in_time(old.queues.list())] == ["new"]
+
+
+@with_manual_time
+async def test_a_worker_that_is_checking_can_change_its_own_queue_and_limit(tmp_path):
+    async with deployed(tmp_path) as deployment:
+        await serving(deployment)
+        new = await deployment.join(first, limited, build="two", deploy_check=True)
+        assert state_of(new) is DeployState.CHECKING
+
+        await in_time(asyncio.gather(new.queues.pause("new"), new.limits.set("calls", 2)))
+
+        assert [one.is_paused for one in await in_time(new.queues.list())] == [True]
+        with pytest.raises(fusee.UnknownQueue):
+            await in_time(new.queues.pause("other"))
 
 
 @with_manual_time
