@@ -16,7 +16,7 @@ lazy from fusee.io.host.environment import Environment, Threads
 ABANDONED_MAX = 32
 """While so many abandoned calls have not returned, no further call is made."""
 CLEAN_UP_S = 2.0
-"""How long a cancelled call of an async library gets to close its connection."""
+"""How long a cancelled call gets to end on SQLite, or to close its connection if it is async."""
 
 
 class DatabaseCalls:
@@ -50,8 +50,12 @@ class DatabaseCalls:
                 [call], timeout=self._limit_s if self._driver.is_postgresql else None
             )
         except asyncio.CancelledError:
-            if call.cancel() and is_async:
-                await asyncio.wait([call], timeout=CLEAN_UP_S)
+            try:
+                if not self._driver.is_postgresql:  # aiosqlite leaks if cancelled as it connects.
+                    await asyncio.wait([call], timeout=CLEAN_UP_S)
+            finally:
+                if call.cancel() and is_async:
+                    await asyncio.wait([call], timeout=CLEAN_UP_S)
             raise
         if call.done():
             return call.result()

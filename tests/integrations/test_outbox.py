@@ -120,6 +120,28 @@ async def test_only_a_transaction_that_commits_starts_and_signals(app):
         assert await engine.get(cart, "done").result() == ["done", "tea"]
 
 
+@on_sqlite
+@in_loop
+async def test_a_relay_that_stops_lets_its_count_of_the_rows_end(app, monkeypatch):
+    """The application then closes its connections, and one that is still in use would leak."""
+    outbox, seen = type(app.db._outbox), []
+    usage = outbox.usage
+
+    async def slow_usage(*args):
+        seen.append("began")
+        await asyncio.sleep(0.2) if app.is_async else time.sleep(0.2)  # noqa: ASYNC251
+        counted = await usage(*args)
+        seen.append("ended")
+        return counted
+
+    monkeypatch.setattr(outbox, "usage", slow_usage)
+    async with measured(opened()) as engine:
+        async with app.db.relay(engine):
+            await until(seen.copy, every_s=0.002)
+
+        assert seen == ["began", "ended"]
+
+
 @in_loop
 async def test_a_transactional_step_can_write_to_the_outbox(app):
     @app.step
