@@ -31,12 +31,16 @@ export const chat = workflow(
       const text = await ctx.waitFor(question);
       ctx.write(transcript, { kind: "question", text });
       const asked: ModelMessage = { role: "user", content: text };
+      const errors: unknown[] = [];
       const result = streamText({
         model: durableModel(ctx, model, { tokens: transcript, timeout: "5m" }),
         tools: durableTools(ctx, { weather }),
         messages: [...exchanges.flat(), asked],
         stopWhen: stepCountIs(5),
         abortSignal: ctx.signal,
+        onError({ error }) {
+          errors.push(error);
+        },
         // A replay calls this again, but does not repeat ctx.write.
         onStepFinish({ staticToolResults }) {
           for (const { output } of staticToolResults) {
@@ -46,10 +50,13 @@ export const chat = workflow(
       });
       try {
         const exchange = [asked, ...(await result.responseMessages)];
-        exchanges = [...exchanges, exchange].slice(-EXCHANGES_MAX);
+        if (errors.length === 0) exchanges = [...exchanges, exchange].slice(-EXCHANGES_MAX);
       } catch (error) {
         if (error instanceof CancelledError) throw error;
-        ctx.write(transcript, { kind: "error", text: `The model gave no answer: ${error}` });
+        errors.push(error);
+      }
+      if (errors.length > 0) {
+        ctx.write(transcript, { kind: "error", text: `The model gave no answer: ${errors[0]}` });
       }
       ctx.write(transcript, { kind: "done", text: "" });
     }
