@@ -87,7 +87,8 @@ class RepairableDisk(LoggedDisk):
         damaged = self.platters.clone()
         do(damaged)
         lost = [frame for frame in self.frames if self._is_destroyed(frame.batch.op, damaged)]
-        if not all(may_lose(frame.batch) for frame in lost):
+        candidates = self._opened.tail.candidates.values()  # They have no place to compare.
+        if not all(map(may_lose, [*(frame.batch for frame in lost), *candidates])):
             return False
         for frame in lost:
             frame.condition = Condition.DAMAGED
