@@ -632,7 +632,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, pool: quick}
             exp_annotations:
-              summary: '2 steps wait in the pool quick of c, whose processes lack their code or cannot read their inputs'
+              summary: '2 steps wait in the pool quick of c, and no process has their code and can read their inputs'
               runbook: docs/monitoring.md#fuseepoollackscode
       - {alertname: FuseePoolWithoutWorker, eval_time: 9m, exp_alerts: []}
       - alertname: FuseePoolWithoutWorker

@@ -200,7 +200,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }}, whose processes lack their code or cannot read their inputs'
+          summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }}, and no process has their code and can read their inputs'
           runbook: docs/monitoring.md#fuseepoollackscode
       - alert: FuseePoolStalled
         expr: >-
